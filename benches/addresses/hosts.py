@@ -1,0 +1,131 @@
+"""Hosts in namespaces that run Systole or keepalived. The calling process is their switch and client."""
+
+import os
+import re
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+BOOT = """set -e; hostname $1; cd $2
+for d in /run /var/lib /etc/systole; do [ ! -d $d ] || mount -t tmpfs -o mode=755 tmpfs $d; done
+mkdir -p /run/resource-agents /var/lib/systole $1; mount --bind $1 /var/lib/systole
+ip link set lo up; echo ready; exec > /dev/null
+while :; do sleep 3600 & wait $! || :; done"""
+ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C"}
+
+
+def ip(commands: str) -> None:
+    """Runs `ip` commands, one per line, on the switch."""
+    subprocess.run(["ip", "-b", "-"], input=commands, text=True, check=True, env=ENVIRONMENT)
+
+
+def wait(what: str, condition: Callable[[], object], seconds: float = 120, pause: float = 0.05) -> None:
+    """Polls until the condition holds."""
+    end = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > end:
+            raise TimeoutError(f"waited {seconds} s for {what}")
+        time.sleep(pause)
+
+
+class Host:
+    """Host number n. The cluster uses eth0 (10.70.0.n); the addresses are on eth1 (10.71.0.n/16)."""
+
+    def __init__(self, number: int, directory: Path) -> None:
+        self.number, self.name, self.directory = number, f"h{number}", directory
+        self.daemon = ""
+        self.power_on()
+
+    def power_on(self) -> None:
+        """Boots the host, and starts the daemon that it ran before."""
+        namespaces = ["setpriv", "--pdeathsig", "KILL", "unshare", "-mnuip", "--mount-proc", "--kill-child"]
+        command = [*namespaces, "bash", "-c", BOOT, "-", self.name, str(self.directory)]
+        self.holder = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=ENVIRONMENT)
+        if not self.holder.stdout or self.holder.stdout.readline() != b"ready\n":
+            raise OSError("failed to create namespaces; run this as root")
+        self.pid = int(Path(f"/proc/{self.holder.pid}/task/{self.holder.pid}/children").read_text())
+        for n in (0, 1):
+            peer = f"eth{n} address 02:00:00:00:0{n}:{self.number:02x} netns {self.pid}"
+            ip(f"link add {self.name}-{n} up master br{n} type veth peer name {peer}")
+            self.run(f"ip link set eth{n} up; ip address add 10.7{n}.0.{self.number}/16 dev eth{n}")
+        self.run("sysctl -q net.ipv4.conf.all.arp_ignore=1")
+        if self.daemon:
+            self.start(self.daemon)
+
+    def power_off(self) -> None:
+        """Disconnects the host and kills its processes."""
+        ip(f"link set {self.name}-0 nomaster\nlink set {self.name}-1 nomaster")
+        with open(f"/proc/{self.pid}/ns/net", "rb"):  # keeps the links until they are deleted
+            os.kill(self.pid, signal.SIGKILL)
+            self.holder.communicate()
+            ip(f"link delete {self.name}-0\nlink delete {self.name}-1")
+
+    def run(self, script: str, check: bool = True) -> str:
+        """Runs a shell script in the shared directory, and returns its output."""
+        script = f"cd {self.directory}; PATH=$PWD:$PATH; {script}"
+        command = ["nsenter", "-t", str(self.pid), "-m", "-n", "-u", "-i", "-p", "bash", "-c", script]
+        with tempfile.TemporaryFile("w+") as output:
+            done = subprocess.run(
+                command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=ENVIRONMENT, check=False
+            )
+            output.seek(0)
+            text = output.read()
+        if check and done.returncode:
+            raise OSError(f"{self.name}: {script}: {text[-2000:]}")
+        return text
+
+    def start(self, daemon: str) -> None:
+        """Starts a daemon in the background."""
+        self.daemon = daemon
+        self.run(f"setsid {daemon} >> {self.name}.log 2>&1 &")
+
+    def processes(self, pattern: str) -> list[int]:
+        """Returns the processes of this host whose command line matches."""
+        command = ["pgrep", "--ns", str(self.pid), "--nslist", "pid", "-f", pattern]
+        return [int(pid) for pid in subprocess.run(command, capture_output=True, check=False).stdout.split()]
+
+    def usage(self, pattern: str) -> tuple[float, float]:
+        """Returns the CPU seconds and the MiB (PSS) of the matching processes."""
+        ticks = kib = 0
+        for pid in self.processes(pattern):
+            try:
+                ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15]))
+                kib += sum(map(int, re.findall(r"\nPss: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())))
+            except OSError:
+                pass  # it has exited
+        return ticks / os.sysconf("SC_CLK_TCK"), kib / 1024
+
+
+def create_hosts(count: int, directory: Path) -> list[Host]:
+    """Creates the two networks and boots the hosts."""
+    ip("link set lo up\nlink add br0 up type bridge\nlink add br1 up address 02:00:00:00:01:fe type bridge")
+    ip("address add 10.71.0.254/16 dev br1")
+    return [Host(number, directory) for number in range(1, count + 1)]
+
+
+def form_cluster(hosts: list[Host], options: str = "") -> None:
+    """Makes a cluster of the hosts. `options` are passed to each daemon."""
+    for host in hosts:
+        identity = f"--name {host.name} --address 10.70.0.{host.number}"
+        if host is hosts[0]:
+            host.run(f"systole init {identity}")
+        else:
+            host.run(f"systole join {identity} {hosts[0].run('systole token').split()[-1]}")
+        host.start(f"systole daemon {options}")
+        await_online(hosts[0], host)
+    time.sleep(11)  # a younger daemon waits out the leases that it may have granted before
+
+
+def await_online(observer: Host, host: Host) -> None:
+    """Waits until the observer's status shows the host as online."""
+    pattern = rf"Online:.* {host.name} "
+    wait(f"{host.name} to join", lambda: re.search(pattern, observer.run("systole crm_mon -1", check=False)), pause=0.2)
+
+
+def configure(host: Host, text: str) -> None:
+    """Loads configuration in crm syntax."""
+    (host.directory / "load.crm").write_text(text + "\n")
+    host.run("crm --force configure load update load.crm")

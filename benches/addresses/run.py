@@ -1,0 +1,240 @@
+#!/usr/bin/env python3
+"""Measures virtual addresses and the cost per resource, with hosts in namespaces and their data in /var/tmp.
+
+Each PROGRAM is a release build of Systole, or `keepalived`; they are measured in turn. Needs root.
+"""
+
+import argparse
+import os
+import random
+import re
+import shutil
+import signal
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from argparse import Namespace
+from pathlib import Path
+
+from client import Client
+from hosts import Host, await_online, configure, create_hosts, form_cluster, ip, wait
+
+DAEMONS = "systole (daemon|guard)"
+EVERYTHING = "^[^ ]*(systole|keepalived) "
+# Takes 3 s to confirm, and never reports a node as off beforehand.
+FENCE_HOOK = '#!/bin/sh\ncase "$*" in *off*|*reboot*) echo "$*" >> "$0.calls"; sleep 3 ;; esac\n'
+
+
+def address(number: int) -> str:
+    """Returns a virtual address."""
+    return f"10.71.{1 + number // 250}.{1 + number % 250}"
+
+
+def prepare(args: Namespace, hosts: list[Host]) -> None:
+    """Forms the cluster, unless keepalived is measured."""
+    if args.program == "keepalived":
+        return
+    form_cluster(hosts, f"--profile {args.profile}" if args.profile else "")
+    text = "property stonith-enabled=false"
+    if args.device:
+        hook = hosts[0].directory / "fence"
+        hook.write_text(FENCE_HOOK)
+        hook.chmod(0o755)
+        text = f"primitive power stonith:fence_hook params hook={hook} pcmk_host_check=none\n"
+        text += "rsc_defaults requires=quorum\nproperty stonith-enabled=true"
+    configure(hosts[0], text + (f" address-lease={args.lease}ms" if args.lease else ""))
+
+
+def deploy(args: Namespace, hosts: list[Host], count: int, more: str = "") -> None:
+    """Runs or imports a keepalived.conf with one instance and 0.1 s adverts. The first host is preferred."""
+    first, *others = (f"{address(n)}/16\n" for n in range(count))
+    for host, priority in zip(hosts, (150, 100), strict=True):
+        (host.directory / f"{host.name}.conf").write_text(
+            f"vrrp_instance VI {{\nversion 3\ninterface eth1\nvirtual_router_id 51\npriority {priority}\n"
+            f"advert_int 0.1\nvirtual_ipaddress {{\n{first}}}\n"
+            f"virtual_ipaddress_excluded {{\n{''.join(others)}}}\n}}\n{more}"
+        )
+        if args.program == "keepalived":
+            host.start(f"keepalived -nl -f {host.directory}/{host.name}.conf")
+    if args.program != "keepalived":
+        hosts[0].run("crm --force import --apply " + " ".join(f"{it.name}={it.name}.conf" for it in hosts))
+
+
+def inject(fault: str, host: Host) -> None:
+    """Makes the host fail. After `cut`, `freeze` and `kill`, the client still reaches it."""
+    if fault == "power":
+        host.power_off()
+    elif fault == "cut":
+        ip(f"link set {host.name}-0 nomaster")
+    elif fault == "carrier":
+        ip(f"link set {host.name}-1 down")
+    else:
+        for pid in host.processes("systole daemon" if fault == "freeze" else DAEMONS):
+            os.kill(pid, signal.SIGSTOP if fault == "freeze" else signal.SIGKILL)
+
+
+def summary(seconds: list[float]) -> str:
+    """Formats a series of times."""
+    ms = sorted(1000 * it for it in seconds)
+    return f"median {statistics.median(ms):.0f}, p95 {ms[len(ms) * 95 // 100]:.0f}, max {ms[-1]:.0f} ms"
+
+
+def choose_victim(args: Namespace, hosts: list[Host]) -> Host:
+    """Moves the address to a node with the requested role."""
+    leader = re.findall(r"Current DC: (\w+)", hosts[0].run("systole crm_mon -1"))[0]
+    victim = next(it for it in hosts if (it.name == leader) == (args.victim == "leader"))
+    configure(victim, f"location home vip 100: {victim.name}")
+    return victim
+
+
+def fail_over(args: Namespace, client: Client, victim: Host) -> tuple[float, float, bool]:
+    """Returns the outage, the time from the first address to the last, and whether two hosts answered."""
+
+    def announcements() -> list[float]:
+        return [at for (host, _), at in client.announced.copy().items() if host != victim.number]
+
+    wait("all addresses", lambda: victim.run("ip -4 -o address show eth1").count("\n") > args.count, 300, 0.5)
+    time.sleep(2 + random.random() + args.count / 100)
+    wait("the address", lambda: client.holder() == victim.number)
+    client.reset()
+    inject(args.fault, victim)
+    wait("the failover", lambda: client.holder() not in (None, victim.number) and len(announcements()) >= args.count)
+    time.sleep(0.5)
+    return client.outage(), max(announcements()) - min(announcements()), client.moves() > 1
+
+
+def failover(args: Namespace, hosts: list[Host]) -> str:
+    """Outage after a fault of the host that has --count addresses."""
+    prepare(args, hosts)
+    is_cluster = args.program != "keepalived"
+    if args.victim and is_cluster:
+        configure(hosts[0], f"primitive vip ocf:systole:IPaddr2 params ip={address(0)} op monitor interval=10s")
+    else:
+        deploy(args, hosts[1:3], args.count)
+    client, rounds = Client(address(0)), []
+    while True:
+        victim = choose_victim(args, hosts) if args.victim and is_cluster else hosts[1]
+        rounds.append(fail_over(args, client, victim))
+        if len(rounds) == args.rounds:
+            break
+        if args.fault == "carrier":
+            ip(f"link set {victim.name}-1 up")
+            continue
+        if args.fault != "power":
+            victim.power_off()
+        time.sleep(9 * args.device)
+        victim.power_on()
+        if is_cluster:
+            await_online(victim, victim)
+            time.sleep(9)
+    outages, spreads, overlaps = map(list, zip(*rounds, strict=True))
+    holder = hosts[client.echoes[-1][1] - 1]
+    return (
+        f"outage {summary(outages)}; first to last address {summary(spreads)}; two hosts answered in {sum(overlaps)} "
+        f"of {args.rounds} rounds; {len(holder.processes(EVERYTHING))} processes, {holder.usage(EVERYTHING)[1]:.0f} MiB"
+    )
+
+
+def servers(args: Namespace, hosts: list[Host]) -> str:
+    """Time until --count virtual servers with five real servers each answer. keepalived needs IPVS."""
+
+    def serve(listener: socket.socket) -> None:
+        while True:
+            listener.accept()[0].close()
+
+    prepare(args, hosts)
+    # The last host is the client, and this process is every real server.
+    ip("address add 10.70.0.254/16 dev br0\nroute add local 10.70.128.0/17 dev lo\nroute add 10.71.0.3 via 10.70.0.1")
+    threading.Thread(target=serve, args=(socket.create_server(("", 80), backlog=4096),), daemon=True).start()
+    hosts[0].run("sysctl -q net.ipv4.ip_forward=1")
+    text = ""
+    for n in range(args.count):
+        text += f"virtual_server {address(0)} {1000 + n} {{\ndelay_loop 2\nlb_algo rr\nlb_kind NAT\nprotocol TCP\n"
+        for real in range(5 * n, 5 * n + 5):
+            text += f"real_server 10.70.{128 + real // 250}.{1 + real % 250} 80 {{\nTCP_CHECK {{\n}}\n}}\n"
+        text += "}\n"
+    began = time.monotonic()
+    deploy(args, hosts[:2], 1, text)
+    imported = time.monotonic() - began
+    script = f"for p in $(seq 1000 {999 + args.count}); do : < /dev/tcp/{address(0)}/$p || exit; done; echo served"
+    wait("all ports", lambda: hosts[2].run(f"timeout 3 bash -c '{script}'", check=False) == "served\n", 200, 0.2)
+    return f"serving after {time.monotonic() - began:.1f} s, of which {imported:.1f} s to load the file"
+
+
+def starts(args: Namespace, hosts: list[Host]) -> str:
+    """CPU time of daemons and guards to start --count ocf:heartbeat:Dummy resources."""
+    prepare(args, hosts)
+    began, before = time.monotonic(), sum(it.usage(DAEMONS)[0] for it in hosts)
+    lines = (f"primitive d{n} ocf:heartbeat:Dummy op monitor interval=600s" for n in range(args.count))
+    configure(hosts[0], "\n".join(lines))
+    states = [Path(f"/proc/{it.pid}/root/run/resource-agents") for it in hosts]
+    wait("the starts", lambda: sum(len(list(it.glob("Dummy-*"))) for it in states) == args.count, 600, 0.5)
+    hosts[0].run("systole crm_resource --wait")
+    used = sum(it.usage(DAEMONS)[0] for it in hosts) - before
+    return f"started in {time.monotonic() - began:.1f} s with {used:.1f} CPU seconds"
+
+
+def hold(args: Namespace, hosts: list[Host]) -> str:
+    """Moves, CPU time and memory during --seconds without a fault, optionally with --busy and --loss."""
+    prepare(args, hosts)
+    deploy(args, hosts[:2], args.count)
+    client = Client(address(0))
+    wait("the address", lambda: client.holder() == 1)
+    time.sleep(10)
+    for host in hosts if args.loss else []:
+        rule = f"iifname eth0 numgen random mod 100 < {args.loss} drop"
+        host.run(f"nft 'add table ip loss {{ chain c {{ type filter hook input priority 0; {rule}; }}; }}'")
+    hosts[0].run("".join("setsid sh -c 'while :; do :; done' & " for _ in range(args.busy * (os.cpu_count() or 1))))
+    client.reset()
+    before = [it.usage(EVERYTHING)[0] for it in hosts]
+    time.sleep(args.seconds)
+    wait("the address", client.holder)
+    after = zip((it.usage(EVERYTHING) for it in hosts), before, strict=True)
+    costs = ", ".join(f"{100 * (cpu - first) / args.seconds:.1f} % and {mib:.1f} MiB" for (cpu, mib), first in after)
+    fenced = (hosts[0].directory / "fence.calls").exists()
+    return f"{client.moves()} moves, fenced: {fenced}, longest gap {1000 * client.outage():.0f} ms; per host {costs}"
+
+
+def main() -> int:
+    """Measures each program in a network namespace of its own."""
+    scenarios = {it.__name__: it for it in (failover, servers, starts, hold)}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("scenario", choices=scenarios, help=" ".join(f"{k}: {v.__doc__}" for k, v in scenarios.items()))
+    parser.add_argument("programs", nargs="+", metavar="PROGRAM")
+    parser.add_argument("--fault", choices=["power", "cut", "carrier", "freeze", "kill"], default="power")
+    parser.add_argument("--victim", choices=["leader", "follower"], help="fail this role, with one plain IPaddr2")
+    parser.add_argument("--device", action="store_true", help="use a 3 s fence device and requires=quorum")
+    parser.add_argument("--profile", help="timing profile")
+    parser.add_argument("--lease", type=int, default=250, help="address-lease in ms; 0 leaves it to the import or the default")
+    parser.add_argument("--busy", type=int, default=0, help="busy processes per core")
+    parser.add_argument("--loss", type=int, default=0, help="packet loss between nodes, in percent")
+    for name, default in {"count": 1, "nodes": 3, "rounds": 5, "seconds": 30}.items():
+        parser.add_argument(f"--{name}", type=int, default=default)
+    parser.add_argument("--logs", type=Path, help="copy the daemons' logs to this directory")
+    parser.add_argument("--program", help=argparse.SUPPRESS)
+    args = parser.parse_args()
+    if not args.program:
+        command = ["unshare", "--net", sys.executable, *sys.argv, "--program"]
+        return max(subprocess.call([*command, program]) for program in args.programs)
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
+        directory = Path(name)
+        for link in ("systole", "crm"):
+            (directory / link).symlink_to(Path(args.program).resolve())
+        hosts = create_hosts(args.nodes, directory)
+        try:
+            print(f"{args.program}: {scenarios[args.scenario](args, hosts)}", flush=True)
+        finally:
+            for host in hosts:
+                if host.holder.returncode is None:
+                    host.power_off()
+            for log in directory.glob("*.log") if args.logs else []:
+                shutil.copy(log, args.logs)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
