@@ -33,16 +33,20 @@ pub(super) enum CounterUpdate {
 }
 
 pub(super) fn perform(root: &Element, command: &Command) -> Result<Outcome, Error> {
+    perform_on(root.clone(), command)
+}
+
+/// Takes the document by value, so that a transaction copies each changed element only once.
+fn perform_on(mut new: Element, command: &Command) -> Result<Outcome, Error> {
     let input = || {
         let problem = || Error::Invalid(format!("{} needs an element", command.op.name()));
         command.input.as_ref().ok_or_else(problem)
     };
     let (target, flags) = (&command.target, &command.flags);
-    let mut new = root.clone();
     let mut counters = CounterUpdate::Managed;
     match &command.op {
         Op::Query => {
-            let answer = Some(query(root, target, flags)?);
+            let answer = Some(query(&new, target, flags)?);
             return Ok(Outcome {
                 root: new,
                 answer,
@@ -75,7 +79,7 @@ pub(super) fn perform(root: &Element, command: &Command) -> Result<Outcome, Erro
                         "{name} is not allowed in a transaction"
                     )));
                 }
-                let outcome = perform(&new, nested).map_err(|error| match error {
+                let outcome = perform_on(new, nested).map_err(|error| match error {
                     Error::Invalid(text) => {
                         Error::Invalid(format!("request {} of the transaction: {text}", index + 1))
                     }
@@ -250,7 +254,11 @@ fn merge_at(top: &mut Element, path: &[usize], input: &Element, flags: &Flags) {
 
 /// Merges the input into the target without removing anything. // rules/cluster §2.1
 pub(super) fn merge(target: &mut Element, input: &Element, flags: &Flags) {
-    for (name, value) in input.attrs() {
+    let is_copy = target.attr_count() == 0 && input.attr_count() > 0 && !flags.score;
+    if is_copy {
+        target.take_attrs(input);
+    }
+    for (name, value) in input.attrs().filter(|_| !is_copy) {
         let old = target.get(name).or(flags.from_zero.then_some("0"));
         let expanded = if flags.score {
             expand_increment(name, value, old)
@@ -307,9 +315,11 @@ impl ChildIndex {
         if let (Some(child_index), Some(id)) = (&self.0, child.id()) {
             return child_index.get(&(child.tag().into(), id.into())).copied();
         }
+        let (id, reference) = (child.id(), child.get("id-ref"));
         let is_counterpart = |e: &Element| {
-            e.is(child.tag())
-                && match (child.id(), child.get("id-ref")) {
+            (id.is_none() || e.id_hash() == child.id_hash())
+                && e.is(child.tag())
+                && match (id, reference) {
                     (Some(id), _) => e.id() == Some(id),
                     (None, Some(reference)) => e.get("id-ref") == Some(reference),
                     (None, None) => true,
@@ -583,7 +593,7 @@ fn section_index(root: &Element, path: &[&str]) -> Option<Vec<usize>> {
 }
 
 fn has_same_tag_and_id(a: &Element, b: &Element) -> bool {
-    a.is(b.tag()) && a.id() == b.id()
+    a.id_hash() == b.id_hash() && a.is(b.tag()) && a.id() == b.id()
 }
 
 /// Returns the path of the first matching element in document order, including `top` itself.

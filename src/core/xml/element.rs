@@ -26,6 +26,28 @@ struct Inner {
     values: Box<str>,
     nodes: Vec<Node>,
     line: u32,
+    id_hash: IdHash,
+}
+
+impl Inner {
+    fn hash_id(&mut self) {
+        let index = self.shape.position("id");
+        self.id_hash = IdHash::new(index.and_then(|index| Values(&self.values).nth(index)));
+    }
+}
+
+/// A hash of the attribute `id`. It lets a search skip thousands of siblings without reading their
+/// attributes.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct IdHash(u32);
+
+impl IdHash {
+    pub(crate) fn new(id: Option<&str>) -> Self {
+        use std::hash::BuildHasher as _;
+        Self(id.map_or(0, |id| {
+            foldhash::fast::FixedState::default().hash_one(id) as u32
+        }))
+    }
 }
 
 /// A child node of an element.
@@ -101,12 +123,15 @@ impl Element {
         nodes: Vec<Node>,
         line: u32,
     ) -> Self {
-        Self(Arc::new(Inner {
+        let mut inner = Inner {
             shape,
             values,
             nodes,
             line,
-        }))
+            id_hash: IdHash::default(),
+        };
+        inner.hash_id();
+        Self(Arc::new(inner))
     }
 
     /// Returns the element with an attribute added or changed.
@@ -164,6 +189,10 @@ impl Element {
     /// The attribute `id`.
     pub fn id(&self) -> Option<&str> {
         self.get("id")
+    }
+
+    pub(crate) fn id_hash(&self) -> IdHash {
+        self.0.id_hash
     }
 
     /// Whether there is such an attribute.
@@ -224,8 +253,9 @@ impl Element {
 
     /// Returns the first child element with this tag and id.
     pub fn child_by_id(&self, tag: &str, id: &str) -> Option<&Element> {
+        let hash = IdHash::new(Some(id));
         self.children()
-            .find(|child| child.is(tag) && child.id() == Some(id))
+            .find(|child| child.id_hash() == hash && child.is(tag) && child.id() == Some(id))
     }
 
     /// Follows a path of tags, taking the first match at each step.
@@ -241,7 +271,9 @@ impl Element {
 
     /// Finds the first element with this id in document order, starting with this one.
     pub fn find_id(&self, id: &str) -> Option<&Element> {
-        self.descendants().find(|element| element.id() == Some(id))
+        let hash = IdHash::new(Some(id));
+        self.descendants()
+            .find(|element| element.id_hash() == hash && element.id() == Some(id))
     }
 
     /// Returns the concatenated text of the direct text nodes.
@@ -293,7 +325,11 @@ impl Element {
                     for (at, old) in Values(&self.0.values).enumerate() {
                         push_value(&mut values, if at == index { value } else { old });
                     }
-                    self.inner().values = values.into();
+                    let inner = self.inner();
+                    inner.values = values.into();
+                    if name == "id" {
+                        inner.hash_id();
+                    }
                 }
             }
             None => {
@@ -303,6 +339,9 @@ impl Element {
                 push_value(&mut values, value);
                 inner.values = values.into();
                 inner.shape = inner.shape.with_attribute(name);
+                if name == "id" {
+                    inner.hash_id();
+                }
             }
         }
     }
@@ -321,6 +360,7 @@ impl Element {
         }
         inner.values = values.into();
         inner.shape = inner.shape.without_attribute(index);
+        inner.hash_id();
         true
     }
 
@@ -341,6 +381,7 @@ impl Element {
             inner.shape = other.0.shape.with_tag(&inner.shape.tag);
         }
         inner.values = other.0.values.clone();
+        inner.id_hash = other.0.id_hash;
     }
 
     /// Returns a copy without child nodes.
@@ -544,6 +585,25 @@ pub(super) fn push_value(values: &mut String, value: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn child_is_found_after_each_way_to_change_its_id() {
+        let edits: [fn(&mut Element); 3] = [
+            |it| it.set("id", "new"),
+            |it| it.take_attrs(&Element::new("other").with("id", "new")),
+            |it| {
+                it.unset("id");
+                it.set("id", "new");
+            },
+        ];
+        for edit in edits {
+            let mut child = Element::new("a").with("x", "1").with("id", "old");
+            edit(&mut child);
+            let parent = Element::new("p").with_child(child);
+            assert!(parent.child_by_id("a", "new").is_some() && parent.find_id("new").is_some());
+            assert!(parent.child_by_id("a", "old").is_none());
+        }
+    }
 
     fn sample() -> Element {
         Element::new("a")

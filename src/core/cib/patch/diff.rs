@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     terms::text,
-    xml::{Element, Node},
+    xml::{Element, IdHash, Node},
 };
 
 /// Returns the changes, ignoring attribute order.
@@ -148,14 +148,13 @@ impl Differ {
         let mut pairs = match_nodes(old, new, &BTreeSet::new());
         // A change must not use a path that matches several siblings.
         let mut ambiguous: BTreeSet<ElementKey<'_>> = BTreeSet::new();
-        let mut names: Option<[SiblingCounts<'_>; 2]> = None;
         loop {
             let mut touched = changed_keys(old, new, &pairs, self.in_order);
             touched.retain(|key| !ambiguous.contains(key));
             if touched.is_empty() {
                 return pairs;
             }
-            let names = names.get_or_insert_with(|| [old, new].map(SiblingCounts::from_nodes));
+            let names = [old, new].map(|nodes| SiblingCounts::for_keys(nodes, &touched));
             let many = |key: &ElementKey<'_>| names.iter().any(|names| names.is_ambiguous(*key));
             let newly_ambiguous: BTreeSet<ElementKey<'_>> =
                 touched.into_iter().filter(many).collect();
@@ -298,9 +297,19 @@ struct SiblingCounts<'a> {
 }
 
 impl<'a> SiblingCounts<'a> {
-    fn from_nodes(nodes: &'a [Node]) -> Self {
+    /// Counts at least the siblings that matter for `wanted`.
+    fn for_keys(nodes: &'a [Node], wanted: &BTreeSet<ElementKey<'_>>) -> Self {
+        let hashes: Option<BTreeSet<IdHash>> = wanted
+            .iter()
+            .map(|(_, id)| id.map(|_| IdHash::new(*id)))
+            .collect();
+        let matters = |it: &&Element| {
+            hashes
+                .as_ref()
+                .is_none_or(|all| all.contains(&it.id_hash()))
+        };
         let (mut tags, mut keys) = (BTreeMap::new(), BTreeMap::new());
-        for element in nodes.iter().filter_map(Node::as_element) {
+        for element in nodes.iter().filter_map(Node::as_element).filter(matters) {
             *tags.entry(element.tag()).or_default() += 1;
             *keys.entry(element_key(element)).or_default() += 1;
         }

@@ -2,7 +2,7 @@
 //! `/cib/status/node_state[@id='1']`. They are evaluated without numbering the document.
 
 use super::{
-    super::Element,
+    super::{Element, IdHash},
     Match,
     parse::{Axis, Comparison, Expr, Function, NodeTest, Step},
 };
@@ -40,8 +40,9 @@ fn walk<'a>(
         });
         return;
     };
+    let matches = step_matcher(step);
     for (index, node) in element.nodes().iter().enumerate() {
-        if let Some(child) = node.as_element().filter(|child| matches_step(child, step)) {
+        if let Some(child) = node.as_element().filter(|child| matches(child)) {
             path.push(index);
             walk(child, rest, path, found);
             path.pop();
@@ -53,6 +54,30 @@ fn is_simple_step(step: &Step) -> bool {
     step.axis == Axis::Child
         && step.test != NodeTest::Any
         && (step.predicates.iter()).all(|predicate| evaluate_predicate(predicate, None).is_some())
+}
+
+/// Like `matches_step`, for many siblings: a leading `[@name='value']` rejects most of them cheaply.
+fn step_matcher(step: &Step) -> impl Fn(&Element) -> bool {
+    let required = step.predicates.first().and_then(attribute_equality);
+    let hash = required.and_then(|(name, value)| (name == "id").then(|| IdHash::new(Some(value))));
+    move |element| {
+        hash.is_none_or(|hash| element.id_hash() == hash)
+            && required.is_none_or(|(name, value)| element.get(name) == Some(value))
+            && matches_step(element, step)
+    }
+}
+
+/// Returns the name and value in `@name='value'`.
+fn attribute_equality(expr: &Expr) -> Option<(&str, &str)> {
+    let Expr::Compare(Comparison::Equal, a, b) = expr else {
+        return None;
+    };
+    match (&**a, &**b) {
+        (Expr::Literal(value), path) | (path, Expr::Literal(value)) => {
+            Some((attribute_name(path)?, value))
+        }
+        _ => None,
+    }
 }
 
 fn matches_step(element: &Element, step: &Step) -> bool {
@@ -67,7 +92,8 @@ fn matches_step(element: &Element, step: &Step) -> bool {
 /// Whether a relative path of simple steps selects anything below `element`.
 fn has_match(element: &Element, steps: &[Step]) -> bool {
     steps.split_first().is_none_or(|(step, rest)| {
-        (element.children()).any(|child| matches_step(child, step) && has_match(child, rest))
+        let matches = step_matcher(step);
+        (element.children()).any(|child| matches(child) && has_match(child, rest))
     })
 }
 
@@ -80,13 +106,10 @@ fn evaluate_predicate(expr: &Expr, element: Option<&Element>) -> Option<bool> {
             [argument] => evaluate_predicate(argument, element).map(|holds| !holds),
             _ => None,
         },
-        Expr::Compare(Comparison::Equal, a, b) => match (&**a, &**b) {
-            (Expr::Literal(value), path) | (path, Expr::Literal(value)) => {
-                let name = attribute_name(path)?;
-                Some(element.and_then(|it| it.get(name)) == Some(value))
-            }
-            _ => None,
-        },
+        Expr::Compare(..) => {
+            let (name, value) = attribute_equality(expr)?;
+            Some(element.and_then(|it| it.get(name)) == Some(value))
+        }
         Expr::Path {
             absolute: false,
             steps,
