@@ -19,7 +19,7 @@ pub(super) fn compute_value(requested: &str, old: Option<&str>) -> String {
 /// Whether two values are equal, ignoring case. // rules/cluster §15.3
 pub(super) fn values_equal(a: Option<&str>, b: Option<&str>) -> bool {
     match (a, b) {
-        (Some(a), Some(b)) => a.eq_ignore_ascii_case(b),
+        (Some(a), Some(b)) => a == b || a.eq_ignore_ascii_case(b),
         (None, None) => true,
         _ => false,
     }

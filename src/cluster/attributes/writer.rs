@@ -2,7 +2,7 @@
 //! written in its own transaction, and at most one transaction per attribute is in flight.
 //! // rules/cluster §15.4
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cib::status::{attribute, node_state::NodeIdentity};
 use crate::cib::{Cib, Command};
@@ -181,10 +181,12 @@ impl AttributeManager {
         if !self.writer.is_writer {
             return;
         }
+        let in_flight: BTreeSet<&String> =
+            self.writer.in_flight.iter().map(|it| &it.name).collect();
         let mut new_writes = Vec::new();
         for (name, attribute) in &self.attributes {
             let is_dampened = attribute.due.is_some_and(|due| due > now);
-            let is_in_flight = self.writer.in_flight.iter().any(|f| f.name == *name);
+            let is_in_flight = in_flight.contains(name);
             if attribute.kind.private || is_dampened || is_in_flight {
                 continue;
             }

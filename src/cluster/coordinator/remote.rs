@@ -36,7 +36,10 @@ pub(super) fn possibly_active_remote(cib: &Cib, action: &Action) -> Option<NodeN
 /// Returns the remote nodes that have their own connection resource. Guests are excluded: their
 /// resources stop with the guest, which is itself a resource.
 pub(crate) fn remote_node_names(cib: &Cib) -> impl Iterator<Item = &str> {
-    let all = cib.section("resources").into_iter();
+    // This runs for every start, and most clusters have no remote node.
+    let mut states = cib.status().into_iter().flat_map(Element::children);
+    let has_remote = states.any(|state| state.get("remote_node") == Some("true"));
+    let all = cib.section("resources").filter(|_| has_remote).into_iter();
     let connection = |e: &&Element| {
         e.is("primitive")
             && e.get("provider") == Some("pacemaker")

@@ -177,6 +177,10 @@ impl StopRules {
         let short_lease_ms = self.protection.short_lease_ms.filter(|_| is_short);
         // Under the short lease all addresses are removed at once.
         let done_by_ms = short_lease_ms.map_or(done_by_ms, |_| ADDRESS_REMOVAL_MS.0);
+        // Nobody waits for the removal of a gated address. A fixed budget saves rewriting all entries
+        // after each start.
+        let is_gated = short_lease_ms.is_some() && self.protection.is_gated;
+        let addresses = if is_gated { 1 } else { addresses };
         let per_address_ms = match rule.is_removed_quickly() {
             true => ADDRESS_REMOVAL_MS.1 * addresses as u64,
             false => 0,
@@ -185,7 +189,7 @@ impl StopRules {
             on_loss: rule.on_loss,
             budget_ms: done_by_ms + per_address_ms + KILL_RESERVE_MS,
             short_lease_ms,
-            is_gated: short_lease_ms.is_some() && self.protection.is_gated,
+            is_gated,
         }
     }
 }
@@ -316,6 +320,10 @@ fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<
         else {
             continue;
         };
+        // A group is ordered with each of its members, and may have a thousand.
+        if facts.is_ancestor(first, then) || facts.is_ancestor(then, first) {
+            continue;
+        }
         let (first, then) = (
             collect_primitives(facts, first),
             collect_primitives(facts, then),

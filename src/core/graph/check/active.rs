@@ -54,6 +54,7 @@ pub(super) fn find_active_resources<'c>(
             continue;
         };
         let presence = node_presence(state);
+        let entry_counts = std::cell::LazyCell::new(|| count_history_entries(state));
         for entry in state
             .descend(&["lrm", "lrm_resources"])
             .into_iter()
@@ -70,7 +71,7 @@ pub(super) fn find_active_resources<'c>(
             };
             if applies
                 && is_certainly_active(entry, failed_stop_counts)
-                && is_only_history_entry(state, entry)
+                && entry_counts.get(strip_instance_number(id)) == Some(&1)
             {
                 let nodes = BTreeSet::new();
                 let active_nodes = active.entry(id).or_insert(ActiveNodes { kind, nodes });
@@ -226,15 +227,16 @@ fn single_instance_primitives(configuration: &Element) -> BTreeMap<&str, Fencing
             "group" => top.children_named("primitive").collect(),
             _ => continue,
         };
+        let (sets_requires, is_hosted) = (may_set_requires(top), hosted(top));
         for member in members {
             let device = member.get("class") == Some("stonith");
-            let is_uncertain = required_by_defaults || templates || may_set_requires(top) || device;
+            let is_uncertain = required_by_defaults || templates || sets_requires || device;
             let kind = if is_uncertain {
                 FencingRequirement::Other
             } else {
                 FencingRequirement::NeedsFencing
             };
-            if let Some(id) = member.id().filter(|_| !hosted(top)) {
+            if let Some(id) = member.id().filter(|_| !is_hosted) {
                 single_instance.insert(id, kind);
             }
         }
@@ -278,14 +280,17 @@ fn is_activation(action: &Action) -> bool {
     matches!(action.task, Task::Resource(Verb::Start | Verb::MigrateFrom))
 }
 
-/// Whether this is the node's only history entry for the resource.
-fn is_only_history_entry(state: &Element, entry: &Element) -> bool {
-    let own = entry.id().map(strip_instance_number);
-    let entries = state.descend(&["lrm", "lrm_resources"]);
-    let same = entries.into_iter().flat_map(Element::children);
-    same.filter(|other| other.id().map(strip_instance_number) == own)
-        .count()
-        == 1
+/// Counts the node's history entries for each resource.
+fn count_history_entries(state: &Element) -> BTreeMap<&str, usize> {
+    let (entries, mut counts) = (state.descend(&["lrm", "lrm_resources"]), BTreeMap::new());
+    for id in entries
+        .into_iter()
+        .flat_map(Element::children)
+        .filter_map(Element::id)
+    {
+        *counts.entry(strip_instance_number(id)).or_default() += 1;
+    }
+    counts
 }
 
 /// Whether the latest conclusive operation shows that the resource is active.
