@@ -33,6 +33,13 @@ pub(super) struct ResultWriter {
 /// Delay between retries of a write.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
+/// After this many writes without a pause of `BURST_PAUSE`, a large transition is in progress. A
+/// write then waits up to `MAX_LINGER` for the running agents, because its cost on every node hardly
+/// depends on how many results it has.
+const BURST_WRITES: u32 = 8;
+const BURST_PAUSE: Duration = Duration::from_millis(500);
+const MAX_LINGER: Duration = Duration::from_millis(20);
+
 /// How long a migration waits for its target node to record a reset guarantee: that the node resets
 /// itself if it loses its lease. A healthy target records it within one daemon tick.
 const RESET_GUARANTEE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -111,13 +118,25 @@ impl WriterTask {
         mut isolation_watch: watch::Receiver<u64>,
     ) {
         let mut waiting = ReportQueue::new(self.me, &self.name);
+        let mut burst = 0;
         loop {
             if waiting.is_empty() {
+                let idle_since = tokio::time::Instant::now();
                 let Some((generation, reports)) = inbox.recv().await else {
                     return;
                 };
                 self.notify_executor(waiting.enqueue(generation, reports))
                     .await;
+                burst = if idle_since.elapsed() < BURST_PAUSE {
+                    BURST_WRITES.min(burst + 1)
+                } else {
+                    0
+                };
+                if burst == BURST_WRITES {
+                    let mut status = self.executor.watch();
+                    let finished = status.wait_for(|it| it.running.is_empty());
+                    drop(tokio::time::timeout(MAX_LINGER, finished).await);
+                }
             }
             let generation = *isolation_watch.borrow_and_update();
             while let Ok((generation, reports)) = inbox.try_recv() {
