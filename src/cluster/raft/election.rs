@@ -21,6 +21,10 @@ const BACKOFF_DECAY_PERIODS: u64 = 100;
 /// After this many election timeouts without a leader, the elections count as stalled.
 const STALLED_AFTER_TIMEOUTS: u64 = 4;
 
+/// An urgent election begins this long after the leader lease, so that the other voters' leases have
+/// ended too.
+const URGENT_MARGIN_MS: u64 = 15;
+
 /// The node's Raft state, as input to the election timers.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct ElectionInput {
@@ -37,6 +41,8 @@ pub(crate) struct ElectionInput {
     pub(crate) last_contact: Mono,
     /// Time until which this node neither leads nor campaigns.
     pub(crate) resigned_until: Mono,
+    /// Whether the takeover of addresses may be waiting for a new leader (`address-lease`).
+    pub(crate) is_urgent: bool,
 }
 
 /// The next action of the election timers.
@@ -122,11 +128,18 @@ impl ElectionTimers {
             (self.last_attempt, self.attempts) = (None, 0);
         }
         let backoff = self.backoff_factor(now);
+        let election_ms = match input.is_urgent {
+            true => self
+                .timing
+                .election_ms
+                .min(self.timing.lease_ms + URGENT_MARGIN_MS),
+            false => self.timing.election_ms,
+        };
         let due = match self.last_attempt {
             None if input.sole_voter => now,
             None => input
                 .last_contact
-                .plus(self.timing.election_ms * backoff + input.rank * self.timing.stagger_ms),
+                .plus(election_ms * backoff + input.rank * self.timing.stagger_ms),
             Some(last_attempt) => {
                 last_attempt.plus((self.timing.lease_ms + self.jitter_ms()) * backoff)
             }
@@ -197,7 +210,23 @@ mod tests {
         rank: 1,
         last_contact: Mono(1000),
         resigned_until: Mono(0),
+        is_urgent: false,
     };
+
+    #[test]
+    fn urgent_election_begins_just_after_the_leader_lease() {
+        let input = ElectionInput {
+            rank: 0,
+            is_urgent: true,
+            ..INPUT
+        };
+        let mut election = ElectionTimers::new(Timing::default(), 7);
+        assert_eq!(
+            election.step(Mono(1300), input),
+            ElectionAction::Wait(Mono(1315))
+        );
+        assert_eq!(election.step(Mono(1315), input), ElectionAction::PreVote);
+    }
 
     #[test]
     fn election_timeout_starts_pre_vote_with_jittered_retries() {

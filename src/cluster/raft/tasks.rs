@@ -18,6 +18,7 @@ use super::membership;
 use super::network::{Message, PreVoteRequest, Reply, send_request};
 use super::type_config::{Metrics, Request, term_of};
 use super::types::{ClientWrite, ClusterChange, Error, Leadership, Member, MemberRole};
+use crate::cib::config::options;
 use crate::clock::{self, Mono};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Term};
@@ -207,6 +208,7 @@ impl Inner {
                 self.last_pre_vote_grant(|to| to != self.me)
                     .unwrap_or_default(),
             ),
+            is_urgent: options::value(&self.state.borrow().cib, "address-lease").is_some(),
             resigned_until: Mono(self.resigned_until.load(Ordering::Relaxed)),
         }
     }
