@@ -561,6 +561,7 @@ fn executor_config(
 ) -> executor::driver::Config {
     let containers = Arc::clone(containers);
     let guard_client = Arc::clone(guard_client);
+    let gate = crate::guard::GateBarrier::new(&paths.data);
     let notify_guard = move |rsc: &_, stop: Option<&_>| {
         let mut guard_client = guard_client.lock().expect("lock is not poisoned");
         guard_client.resource(rsc, stop)
@@ -573,6 +574,7 @@ fn executor_config(
         last_call: last_call_id(raft, config),
         guard: Some(executor::driver::GuardNotifier(Arc::new(notify_guard))),
         ready: Some(executor::driver::PreStartHook(Arc::new(move |call| {
+            gate.wait(call)?;
             containers.write_authkey(call)
         }))),
     }

@@ -1,6 +1,8 @@
 //! The kernel's gate for independent addresses, judged by what the client and the host can reach.
 
+use std::io::Write as _;
 use std::net::Ipv4Addr;
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -27,6 +29,14 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
         "gate::address_that_requires_quorum_does_not_wait_for_fencing",
         address_that_requires_quorum_does_not_wait_for_fencing,
+    ),
+    (
+        "gate::damaged_tables_are_restored",
+        damaged_tables_are_restored,
+    ),
+    (
+        "gate::new_guard_takes_over_the_tables",
+        new_guard_takes_over_the_tables,
     ),
 ];
 
@@ -180,5 +190,49 @@ fn address_that_requires_quorum_does_not_wait_for_fencing() {
             logs.contains("the short lease of host2 has expired"),
             "{logs}"
         );
+    });
+}
+
+fn damaged_tables_are_restored() {
+    with_gate(&[NO_FENCING], |stage| {
+        let rules = || shell(stage.lab, "host2", "nft --terse list ruleset");
+        let complete = rules();
+        let table = complete.split_whitespace().nth(2).unwrap();
+        for damage in [
+            format!("delete table arp {table}"),
+            format!("flush chain inet {table} prerouting"),
+        ] {
+            shell(stage.lab, "host2", &format!("nft {damage}"));
+            stage
+                .cluster
+                .wait(&damage, 30_000, || rules() == complete)
+                .unwrap();
+            await_covered(stage, true);
+        }
+        // Operators save their rule set this way.
+        shell(
+            stage.lab,
+            "host2",
+            "nft list ruleset | nft --check --file -",
+        );
+    });
+}
+
+fn new_guard_takes_over_the_tables() {
+    with_gate(&[NO_FENCING], |stage| {
+        let run = |line: &str| shell(stage.lab, "host2", line);
+        let handles = || run("nft --handle list ruleset | grep ^table");
+        let guard = || run("pgrep -f '[g]uard --dir'; true");
+        let (tables, old) = (handles(), guard());
+        // What an upgraded daemon sends.
+        let mut socket = UnixStream::connect(stage.lab.disk("host2").join("guard.sock")).unwrap();
+        socket.write_all(b"?\"Successor\"\n\"Bye\"\n").unwrap();
+        let is_replaced = || guard().lines().next().is_some_and(|it| it != old.trim());
+        stage
+            .cluster
+            .wait("a new guard", 30_000, is_replaced)
+            .unwrap();
+        await_covered(stage, true);
+        assert_eq!(handles(), tables, "the tables were recreated");
     });
 }

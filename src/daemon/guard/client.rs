@@ -5,13 +5,13 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
 use super::{GuardMessage, Lease, StopCall, WatchdogStatus, socket_path};
-use crate::clock::Mono;
+use crate::clock::{Mono, boot_us};
 use crate::executor::Invocation;
 use crate::node::stop_plan::StopPlan;
 use crate::terms::{RscId, Verb};
@@ -163,6 +163,7 @@ impl GuardClient {
 
     /// Makes the guard exit so that a new one can take its place.
     pub(crate) fn request_exit(&mut self) {
+        self.request::<()>(b"?", &GuardMessage::Successor);
         let _ = self.send_message(&GuardMessage::Bye);
         self.stream = None;
     }
@@ -180,14 +181,18 @@ impl GuardClient {
 
     /// An old guard closes the connection on an unknown request, so each has its own connection.
     fn request<T: DeserializeOwned>(&self, prefix: &[u8], request: &GuardMessage) -> Option<T> {
-        let mut stream = UnixStream::connect(&self.socket).ok()?;
-        stream.set_write_timeout(Some(MESSAGE_TIMEOUT)).ok()?;
-        stream.set_read_timeout(Some(MESSAGE_TIMEOUT)).ok()?;
-        let line = [prefix, &serde_json::to_vec(request).ok()?, b"\n"].concat();
-        stream.write_all(&line).ok()?;
+        serde_json::from_str(&self.exchange(prefix, request).ok()?).ok()
+    }
+
+    /// Returns the response line, which is empty if the guard does not know the request.
+    fn exchange(&self, prefix: &[u8], request: &GuardMessage) -> std::io::Result<String> {
+        let mut stream = UnixStream::connect(&self.socket)?;
+        stream.set_write_timeout(Some(MESSAGE_TIMEOUT))?;
+        stream.set_read_timeout(Some(MESSAGE_TIMEOUT))?;
+        stream.write_all(&[prefix, &serde_json::to_vec(request)?, b"\n"].concat())?;
         let mut response = String::new();
-        BufReader::new(stream).read_line(&mut response).ok()?;
-        serde_json::from_str(&response).ok()
+        BufReader::new(stream).read_line(&mut response)?;
+        Ok(response)
     }
 
     /// Notifies the guard that all resources have stopped and it is no longer needed.
@@ -224,6 +229,47 @@ impl GuardClient {
             self.stream = None;
         }
         result
+    }
+}
+
+/// Delays the start of an address until the gate covers it.
+#[derive(Debug)]
+pub(crate) struct GateBarrier {
+    client: GuardClient,
+    /// When the gate was last found up to date. Starts that were waiting by then need no request.
+    passed_at_us: Mutex<u64>,
+}
+
+impl GateBarrier {
+    pub(crate) fn new(dir: &Path) -> Self {
+        Self {
+            client: GuardClient::new(dir),
+            passed_at_us: Mutex::default(),
+        }
+    }
+
+    /// Blocks while the guard is changing the gate. Call this after it has acknowledged the resource.
+    pub(crate) fn wait(&self, call: &Invocation) -> Result<(), String> {
+        if !matches!(call.agent.kind.as_str(), "IPaddr" | "IPaddr2") {
+            return Ok(());
+        }
+        let (began_us, until) = (boot_us(), Mono::now().plus(call.timeout_ms));
+        let mut passed_at_us = self.passed_at_us.lock().expect("lock is not poisoned");
+        while *passed_at_us <= began_us {
+            let asked_at_us = boot_us();
+            let response = self.client.exchange(b"?", &GuardMessage::GateChanging);
+            if response.is_ok_and(|it| it.trim() != "true") {
+                *passed_at_us = asked_at_us;
+            } else if Mono::now() < until {
+                std::thread::sleep(Duration::from_millis(1));
+            } else {
+                return Err(
+                    "start refused: the guard process on this node (systole guard) has not updated \
+                     the address gate; see its messages in the log".to_owned(),
+                );
+            }
+        }
+        Ok(())
     }
 }
 
@@ -265,5 +311,43 @@ fn resource_message(rsc: &RscId, stop: &Option<StopCall>) -> GuardMessage {
     match stop {
         Some(stop) => GuardMessage::MayRun(stop.clone()),
         None => GuardMessage::Gone(rsc.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+    use crate::terms::AgentName;
+
+    #[test]
+    fn address_starts_only_once_the_gate_is_up_to_date() {
+        let dir = tempfile::tempdir().unwrap();
+        let call = |timeout_ms| Invocation {
+            agent: AgentName::new("ocf", Some("heartbeat"), "IPaddr2"),
+            rsc: "vip".into(),
+            task: Verb::Start,
+            params: Vec::new(),
+            timeout_ms,
+            kill_process_only: false,
+        };
+        let barrier = GateBarrier::new(dir.path());
+        assert!(barrier.wait(&call(5)).is_err(), "no guard");
+        let listener = UnixListener::bind(socket_path(dir.path())).unwrap();
+        let response = Arc::new(Mutex::new("true\n"));
+        let current = Arc::clone(&response);
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let _ = BufReader::new(&stream).read_line(&mut String::new());
+                let _ = stream.write_all(current.lock().unwrap().as_bytes());
+            }
+        });
+        assert!(barrier.wait(&call(50)).is_err());
+        // The guards of earlier releases have no gate, and send an empty line or nothing.
+        for settled in ["false\n", "\n", ""] {
+            *response.lock().unwrap() = settled;
+            assert_eq!(barrier.wait(&call(60_000)), Ok(()));
+        }
     }
 }

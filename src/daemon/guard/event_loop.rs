@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FlockOperation, flock};
 
-use super::gate::Gate;
+use super::gate::{Gate, GateStatus};
 use super::journal::Journal;
 use super::watch::{GuardDecision, GuardState, StopTask};
 use super::watchdog::{Watchdog, WatchdogSettings, WatchdogStatus};
@@ -92,7 +92,7 @@ pub(super) fn serve(
             gate.update(state.gate_target().as_ref());
         }
         let now = Mono::now();
-        let has_gate = gate.as_ref().is_some_and(Gate::is_ready);
+        let gate_status = gate.as_ref().map(Gate::status).unwrap_or_default();
         if let Some(watchdog) = &mut watchdog {
             watchdog.process_disk_polls(now);
         }
@@ -124,7 +124,7 @@ pub(super) fn serve(
                     &mut state,
                     watchdog.as_mut(),
                     journal.as_mut(),
-                    has_gate,
+                    gate_status,
                 ) {
                     break true;
                 }
@@ -144,6 +144,7 @@ pub(super) fn serve(
                 // Close the listener, so that a new daemon has to wait for the next guard. Do not
                 // unlink the socket, which could block on a frozen file system.
                 drop((listener, daemons));
+                state.has_successor = false;
                 kill_daemon(state.pid);
                 break stop(GuardJob {
                     tasks: state.tasks(Mono::now()),
@@ -170,7 +171,7 @@ pub(super) fn serve(
             &mut state,
             watchdog.as_mut(),
             journal.as_mut(),
-            has_gate,
+            gate_status,
         ) {
             match &mut watchdog {
                 Some(watchdog) if watchdog.is_nowayout() => watchdog.record_clean_shutdown(),
@@ -178,14 +179,20 @@ pub(super) fn serve(
             }
             // A `nowayout` watchdog still needs keepalives, so keep running; the next daemon reuses
             // this guard.
-            state = GuardState::new(Mono::now());
-            journal.iter_mut().for_each(Journal::remove);
+            if !std::mem::take(&mut state.has_successor) {
+                state = GuardState::new(Mono::now());
+                journal.iter_mut().for_each(Journal::remove);
+            }
         }
     };
+    if state.has_successor {
+        // Other nodes still rely on the gate. The next guard takes it over with the journal.
+        (journal, gate) = (None, None);
+    }
     journal.iter_mut().for_each(Journal::remove);
     disarm_or_hang(watchdog, stopped)?;
     let _ = std::fs::remove_file(socket);
-    // The next guard must not wait for `nft`. If it has taken over the tables, it restores them.
+    // The next guard must not wait for nftables. If it has taken over the tables, it restores them.
     drop(lock);
     // The gate stays closed on an address that could not be removed.
     gate.into_iter().filter(|_| stopped).for_each(Gate::remove);
@@ -299,7 +306,7 @@ fn process_messages(
     state: &mut GuardState,
     mut watchdog: Option<&mut Watchdog>,
     mut journal: Option<&mut Journal>,
-    has_gate: bool,
+    gate_status: GateStatus,
 ) -> bool {
     let mut signed_off = false;
     for daemon in daemons.iter_mut() {
@@ -320,7 +327,7 @@ fn process_messages(
                     {
                         watchdog.reset(Mono::now());
                     }
-                    let response = build_reply(&message, watchdog.as_deref_mut(), has_gate);
+                    let response = build_reply(&message, watchdog.as_deref_mut(), gate_status);
                     signed_off |= state.handle_message(Mono::now(), message.clone());
                     if let Some(journal) = &mut journal {
                         journal.record(&message, state);
@@ -344,13 +351,18 @@ fn process_messages(
     signed_off
 }
 
-fn build_reply(message: &GuardMessage, watchdog: Option<&mut Watchdog>, has_gate: bool) -> Vec<u8> {
+fn build_reply(
+    message: &GuardMessage,
+    watchdog: Option<&mut Watchdog>,
+    gate_status: GateStatus,
+) -> Vec<u8> {
     let mut response = match message {
         GuardMessage::Health => {
             let status = watchdog.map(|watchdog| watchdog.status(Mono::now()));
             serde_json::to_vec(&status).unwrap_or_default()
         }
-        GuardMessage::Gate => has_gate.to_string().into_bytes(),
+        GuardMessage::Gate => gate_status.is_ready.to_string().into_bytes(),
+        GuardMessage::GateChanging => gate_status.is_changing.to_string().into_bytes(),
         message if message.expects_ack() => Vec::new(),
         _ => return Vec::new(),
     };

@@ -1,22 +1,26 @@
 //! Keeps the kernel's address gate in step with the guard's state.
 //!
-//! The guard's real-time thread only sends renewals. `nft` may block, so a worker thread runs it.
+//! The guard's real-time thread only sends renewals. A transaction may block, so a worker thread runs it.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
-use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, TryRecvError};
+use std::time::Duration;
 
 use super::watch::GateTarget;
 use crate::clock::Mono;
 use crate::runtime::stable_hash;
-use systole_host::net::gate::{GateTables, GateTimer, MAX_OPEN_MS};
-use systole_host::net::nft::{Nft, NftError};
+use systole_host::net::gate::{GateControl, GateTables, GateTimer, MAX_OPEN_MS};
 
 /// Interval between checks whether the worker has finished.
-const JOB_POLL_MS: u64 = 10;
-/// Delay before the tables are installed again after `nft` has failed.
+const JOB_POLL_MS: u64 = 1;
+/// Interval between checks for damage that a renewal does not reveal.
+const VERIFY_INTERVAL: Duration = Duration::from_millis(500);
+/// Delay before the tables are installed again after a transaction has failed.
 const RETRY_DELAY_MS: u64 = 10_000;
 
 /// A change of the tables.
@@ -86,12 +90,23 @@ impl GateProgress {
     }
 }
 
+/// What the guard reports about its gate.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct GateStatus {
+    /// Whether the gate works and can cover all of this node's independent addresses.
+    pub(super) is_ready: bool,
+    /// Whether the tables lag behind the guard's state.
+    pub(super) is_changing: bool,
+}
+
 /// The guard's side of the gate.
 #[derive(Debug)]
 pub(super) struct Gate {
     timer: GateTimer,
     jobs: Sender<Job>,
     results: Receiver<bool>,
+    /// Set by the worker until its next job.
+    is_damaged: Arc<AtomicBool>,
     progress: GateProgress,
 }
 
@@ -103,14 +118,17 @@ impl Gate {
         let tables = GateTables::new(stable_hash(data.as_os_str().as_bytes().iter().copied()));
         let timer = GateTimer::open(tables).ok()?;
         let ((jobs, inbox), (outbox, results)) = (mpsc::channel(), mpsc::channel());
+        let (control, is_damaged) = (GateControl::open(tables).ok()?, Arc::default());
+        let damage = Arc::clone(&is_damaged);
         let worker = std::thread::Builder::new().name("gate".into());
         worker
-            .spawn(move || run_jobs(tables, &inbox, &outbox))
+            .spawn(move || run_jobs(control, &inbox, &outbox, &damage))
             .ok()?;
         Some(Self {
             timer,
             jobs,
             results,
+            is_damaged,
             progress: GateProgress::default(),
         })
     }
@@ -128,7 +146,8 @@ impl Gate {
         }
         let now = Mono::now();
         let open_ms = self.progress.next_renewal_ms(now, target);
-        let exists = self.timer.renew(open_ms);
+        let exists = self.timer.renew(open_ms)
+            && !(target.is_some() && self.is_damaged.load(Ordering::Relaxed));
         if let Some(job) = self.progress.next_job(now, exists, target) {
             let _ = self.jobs.send(job);
         }
@@ -139,9 +158,11 @@ impl Gate {
         (self.progress.running.as_ref()).map(|_| now.plus(JOB_POLL_MS))
     }
 
-    /// Whether the gate works and can cover all of this node's independent addresses.
-    pub(super) fn is_ready(&self) -> bool {
-        self.progress.is_ready
+    pub(super) fn status(&self) -> GateStatus {
+        GateStatus {
+            is_ready: self.progress.is_ready,
+            is_changing: self.progress.running.is_some(),
+        }
     }
 
     /// Deletes the tables, and waits for that.
@@ -154,15 +175,34 @@ impl Gate {
     }
 }
 
-fn run_jobs(tables: GateTables, jobs: &Receiver<Job>, results: &Sender<bool>) {
-    let mut last_error = None;
-    for job in jobs {
-        let script = match &job {
-            Job::Install => tables.install_script(),
-            Job::Cover(addresses) => tables.cover_script(addresses),
-            Job::Remove => tables.remove_script(),
+fn run_jobs(
+    mut control: GateControl,
+    jobs: &Receiver<Job>,
+    results: &Sender<bool>,
+    is_damaged: &AtomicBool,
+) {
+    let (mut last_error, mut is_installed) = (None, false);
+    loop {
+        let job = match jobs.recv_timeout(if is_installed {
+            VERIFY_INTERVAL
+        } else {
+            Duration::MAX
+        }) {
+            Ok(job) => job,
+            Err(RecvTimeoutError::Timeout) => {
+                is_damaged.store(control.is_damaged().unwrap_or(false), Ordering::Relaxed);
+                continue;
+            }
+            Err(RecvTimeoutError::Disconnected) => return,
         };
-        let error = apply(script).err().map(|e| e.to_string());
+        let result = match &job {
+            Job::Install => control.install(),
+            Job::Cover(addresses) => control.cover(addresses),
+            Job::Remove => control.remove(),
+        };
+        is_installed = result.is_ok() && job != Job::Remove;
+        is_damaged.store(false, Ordering::Relaxed);
+        let error = result.err().map(|e| e.to_string());
         if let Some(e) = error.as_ref().filter(|_| error != last_error) {
             tracing::warn!(
                 error = %e,
@@ -173,13 +213,6 @@ fn run_jobs(tables: GateTables, jobs: &Receiver<Job>, results: &Sender<bool>) {
         let _ = results.send(error.is_none());
         last_error = error;
     }
-}
-
-fn apply(script: String) -> Result<(), NftError> {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    let runtime = builder.enable_all().build();
-    let runtime = runtime.map_err(|e| NftError::Refused(e.to_string()))?;
-    runtime.block_on(Nft::find()?.apply(script))
 }
 
 #[cfg(test)]

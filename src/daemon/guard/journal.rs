@@ -114,6 +114,8 @@ impl Journal {
             GuardMessage::Hello(_)
             | GuardMessage::Health
             | GuardMessage::Gate
+            | GuardMessage::GateChanging
+            | GuardMessage::Successor
             | GuardMessage::Reset
             | GuardMessage::Bye => Ok(()),
         };

@@ -48,7 +48,7 @@ use crate::terms::{AgentName, RscId};
 
 pub use crate::node::Lease;
 pub use client::GuardClient;
-pub(super) use client::RenewalSender;
+pub(super) use client::{GateBarrier, RenewalSender};
 pub use event_loop::run;
 pub(super) use journal::Journal;
 pub use sbd_poller::SbdSlots;
@@ -82,6 +82,12 @@ pub enum GuardMessage {
     Health,
     /// Asks whether the address gate works. The response is one line: `true` or `false`.
     Gate,
+    /// Asks whether the gate has yet to cover an address. The response is `true` or `false`.
+    #[doc(hidden)]
+    GateChanging,
+    /// Announces that a new guard takes over after the next [`GuardMessage::Bye`].
+    #[doc(hidden)]
+    Successor,
     /// The cluster assumes that the watchdog has reset this machine, so reset it now.
     Reset,
     /// The daemon signs off: the node is shutting down cleanly, and nothing is left to stop.
@@ -91,7 +97,7 @@ pub enum GuardMessage {
 impl GuardMessage {
     /// Whether the daemon waits for an acknowledgement.
     fn expects_ack(&self) -> bool {
-        matches!(self, Self::Hello(_) | Self::MayRun(_))
+        matches!(self, Self::Hello(_) | Self::MayRun(_) | Self::Successor)
     }
 }
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::{GuardMessage, Lease, StopCall};
 use crate::clock::Mono;
-use crate::coordinator::ownership::LeaseExpiryAction;
+use crate::coordinator::ownership::{ExpiryCommitment, LeaseExpiryAction};
 use crate::node::stop_plan::{StopPlan, StopStep};
 use crate::node::stop_rules::KILL_RESERVE_MS;
 use crate::seeded::{Bug, seeded};
@@ -33,6 +33,8 @@ pub(crate) struct GuardState {
     may_run: BTreeMap<RscId, StopCall>,
     promoted: BTreeSet<RscId>,
     plan: StopPlan,
+    /// Derived from the three fields above, because every message needs it.
+    short_leased: BTreeMap<RscId, ShortLeased>,
     /// Whether the daemon has not held a lease yet. Until it does, it does not know when the
     /// previous daemon's lease ends.
     is_daemon_new: bool,
@@ -43,6 +45,17 @@ pub(crate) struct GuardState {
     lapse: Option<GateLapse>,
     /// Whether the guard has removed the addresses since the last renewal and the last start.
     is_removed: bool,
+    /// Whether a new guard takes over when the daemon signs off.
+    pub(super) has_successor: bool,
+}
+
+/// An address that may be running under the short lease.
+#[derive(Debug)]
+struct ShortLeased {
+    lease_ms: u64,
+    commitment: ExpiryCommitment,
+    /// `None` if the gate cannot cover it.
+    ip: Option<IpAddr>,
 }
 
 /// Gated addresses whose short lease has ended. No renewal opens the gate before they are gone.
@@ -102,14 +115,26 @@ impl GuardState {
 
     /// Processes a message from the daemon. Returns true if the daemon has signed off cleanly.
     pub(crate) fn handle_message(&mut self, now: Mono, message: GuardMessage) -> bool {
-        if !matches!(message, GuardMessage::Renewed(..)) {
+        if !matches!(
+            message,
+            GuardMessage::Renewed(..) | GuardMessage::GateChanging
+        ) {
             self.last_message_at = now;
         }
+        let changed = match &message {
+            GuardMessage::MayRun(StopCall { rsc, .. })
+            | GuardMessage::Gone(rsc)
+            | GuardMessage::Promoted(rsc, _)
+            | GuardMessage::Step(rsc, _) => Some(rsc.clone()),
+            _ => None,
+        };
         match message {
             GuardMessage::Hello(pid) => {
                 self.pid = Some(pid);
+                self.has_successor = false;
                 if seeded(Bug::GuardForgets) {
                     self.may_run.clear();
+                    self.short_leased.clear();
                 }
             }
             GuardMessage::Lease(lease) => self.update_lease(now, lease),
@@ -139,10 +164,38 @@ impl GuardState {
                 self.plan.insert(rsc, step);
             }
             GuardMessage::Step(rsc, None) => drop(self.plan.remove(&rsc)),
-            GuardMessage::Health | GuardMessage::Gate | GuardMessage::Reset => {}
+            GuardMessage::Health
+            | GuardMessage::Gate
+            | GuardMessage::GateChanging
+            | GuardMessage::Reset => {}
+            GuardMessage::Successor => self.has_successor = true,
             GuardMessage::Bye => return true,
         }
+        changed.iter().for_each(|rsc| self.update_short_leased(rsc));
         false
+    }
+
+    /// Updates the entries of a resource and of its instances.
+    fn update_short_leased(&mut self, rsc: &RscId) {
+        self.short_leased.remove(rsc);
+        let similar = self
+            .may_run
+            .range::<RscId, _>(rsc..)
+            .take_while(|(id, _)| id.as_str().starts_with(rsc.as_str()));
+        for (id, call) in similar.filter(|(id, _)| *id == rsc || id.base() == rsc.as_str()) {
+            let step = self
+                .stop_step(id)
+                .filter(|step| self.is_lease_bound(id, Some(step)));
+            let entry = step.and_then(|step| {
+                Some(ShortLeased {
+                    lease_ms: step.undertaking.short_lease_ms?,
+                    commitment: step.undertaking,
+                    ip: gateable_address(call),
+                })
+            });
+            self.short_leased.remove(id);
+            self.short_leased.extend(entry.map(|it| (id.clone(), it)));
+        }
     }
 
     /// Renews the short lease.
@@ -152,11 +205,10 @@ impl GuardState {
         }
         let is_removed = std::mem::take(&mut self.is_removed);
         if self.lapse.is_none() && !is_removed && self.heard != Mono(0) {
-            let has_ended = |(_, step, ms): &(_, &StopStep, u64)| {
-                step.undertaking.is_gated && self.heard.plus(*ms) <= now
-            };
-            let ended = self.short_lease_resources().filter(has_ended);
-            let addresses: BTreeSet<RscId> = ended.map(|(call, ..)| call.rsc.clone()).collect();
+            let ended = self
+                .short_lease_resources()
+                .filter(|(_, it)| it.commitment.is_gated && self.heard.plus(it.lease_ms) <= now);
+            let addresses: BTreeSet<RscId> = ended.map(|(id, _)| id.clone()).collect();
             self.lapse = (!addresses.is_empty()).then_some(GateLapse {
                 heard: self.heard,
                 addresses,
@@ -170,13 +222,10 @@ impl GuardState {
         self.lapse.as_ref().map_or(self.heard, |lapse| lapse.heard)
     }
 
-    /// The addresses that may be running under the short lease, with the length of that lease.
-    fn short_lease_resources(&self) -> impl Iterator<Item = (&StopCall, &StopStep, u64)> {
-        // Most plans have no such address, and this runs for every message.
-        let applies = !self.keep && self.plans_short_lease();
-        let bound = applies.then(|| self.lease_bound_resources());
-        let bound = bound.into_iter().flatten();
-        bound.filter_map(|(call, step)| Some((call, step?, step?.undertaking.short_lease_ms?)))
+    /// The addresses that the short lease ends. A guard that has seen no renewal cannot tell when.
+    fn short_lease_resources(&self) -> impl Iterator<Item = (&RscId, &ShortLeased)> {
+        let applies = !self.keep && self.heard != Mono(0);
+        self.short_leased.iter().take_while(move |_| applies)
     }
 
     fn plans_short_lease(&self) -> bool {
@@ -185,21 +234,15 @@ impl GuardState {
 
     /// Returns what the gate must enforce, or `None` if no resource has a short lease.
     pub(crate) fn gate_target(&self) -> Option<GateTarget> {
-        let mut target = self.plans_short_lease().then_some(GateTarget {
-            addresses: BTreeMap::new(),
-            is_complete: true,
-            open_until: Mono(u64::MAX),
-        })?;
-        // A guard that has seen no renewal cannot tell when the lease ends.
-        let known = self.short_lease_resources();
-        for (call, _, ms) in known.filter(|_| self.heard != Mono(0)) {
-            target.open_until = target.open_until.min(self.short_lease_start().plus(ms));
-            match gateable_address(call) {
-                Some(ip) => drop(target.addresses.insert(call.rsc.clone(), ip)),
-                None => target.is_complete = false,
-            }
-        }
-        Some(target)
+        let all = || self.short_lease_resources();
+        let lease_ms = all().map(|(_, it)| it.lease_ms).min();
+        self.plans_short_lease().then(|| GateTarget {
+            addresses: all()
+                .filter_map(|(id, it)| Some((id.clone(), it.ip?)))
+                .collect(),
+            is_complete: all().all(|(_, it)| it.ip.is_some()),
+            open_until: lease_ms.map_or(Mono(u64::MAX), |ms| self.short_lease_start().plus(ms)),
+        })
     }
 
     /// Records that the tasks of [`Self::take_address_tasks`] have succeeded.
@@ -273,7 +316,7 @@ impl GuardState {
     }
 
     pub(crate) fn stop_step(&self, rsc: &RscId) -> Option<&StopStep> {
-        self.plan.get(&RscId::from(rsc.base()))
+        self.plan.get(rsc.base())
     }
 
     /// The resources that must still be stopped or demoted when the lease ends.
@@ -282,11 +325,15 @@ impl GuardState {
             .may_run
             .values()
             .map(|call| (call, self.stop_step(&call.rsc)));
-        all.filter(|(call, step)| match step.map(|it| it.undertaking.on_loss) {
+        all.filter(|(call, step)| self.is_lease_bound(&call.rsc, *step))
+    }
+
+    fn is_lease_bound(&self, rsc: &RscId, step: Option<&StopStep>) -> bool {
+        match step.map(|it| it.undertaking.on_loss) {
             None | Some(LeaseExpiryAction::Stop) => true,
-            Some(LeaseExpiryAction::Demote) => self.promoted.contains(&call.rsc),
+            Some(LeaseExpiryAction::Demote) => self.promoted.contains(rsc),
             Some(LeaseExpiryAction::Keep | LeaseExpiryAction::Ignore) => false,
-        })
+        }
     }
 
     fn kill_deadline(&self, step: &StopStep) -> Mono {
@@ -295,8 +342,7 @@ impl GuardState {
     }
 
     /// Returns when to forcibly remove an independent IP address, which the short lease covers.
-    fn removal_deadline(&self, step: &StopStep) -> Option<Mono> {
-        let commitment = step.undertaking;
+    fn removal_deadline(&self, commitment: ExpiryCommitment) -> Option<Mono> {
         let after_ms =
             commitment.short_lease_ms? + commitment.budget_ms.saturating_sub(KILL_RESERVE_MS);
         (!self.keep && self.heard != Mono(0)).then(|| self.short_lease_start().plus(after_ms))
@@ -305,7 +351,7 @@ impl GuardState {
     /// Returns the earliest time at which an address is removed by force.
     pub(crate) fn next_removal_deadline(&self) -> Option<Mono> {
         self.short_lease_resources()
-            .filter_map(|(_, step, _)| self.removal_deadline(step))
+            .filter_map(|(_, it)| self.removal_deadline(it.commitment))
             .min()
     }
 
@@ -315,7 +361,7 @@ impl GuardState {
         self.removed_after = self.heard;
         let short = self
             .lease_bound_resources()
-            .filter_map(|(call, step)| Some((call, self.removal_deadline(step?)?)));
+            .filter_map(|(call, step)| Some((call, self.removal_deadline(step?.undertaking)?)));
         let task = |(call, at): (&StopCall, Mono)| StopTask {
             call: call.clone(),
             demote_ms: None,
@@ -366,13 +412,14 @@ impl GuardState {
             .collect()
     }
 
-    /// Returns the latest lease that the guard has received.
+    /// Returns the lease for the next guard. It omits renewals that came too late for the gate, so
+    /// that a restart does not open it.
     pub(crate) fn current_lease(&self) -> Lease {
         Lease {
             until: self.lease_until.0,
             stop_by: self.stop_by.0,
             keep: self.keep,
-            heard: self.heard.0,
+            heard: self.short_lease_start().0,
         }
     }
 

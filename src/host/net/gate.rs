@@ -5,7 +5,6 @@
 //! nftables transaction for each renewal would keep interrupting other programs' rule set dumps.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::os::fd::AsRawFd as _;
@@ -13,16 +12,16 @@ use std::os::fd::AsRawFd as _;
 use nix::sys::socket::{LinkAddr, MsgFlags, sendto};
 use socket2::{Domain, SockRef, Socket, Type};
 
+use super::nf_tables::NfTables;
+
+mod rules;
+
 /// The longest time for which one renewal opens the gate.
 pub const MAX_OPEN_MS: u64 = 10_000;
 /// The shortest timeout that every kernel tick rate can represent.
 const MIN_OPEN_MS: u64 = 10;
 /// The low byte of a renewal's mark selects its timeout. This value selects none.
 const PROBE_STEP: u32 = 0xff;
-/// The chains run before connection tracking and other programs' rules.
-const PRIORITY: i32 = -450;
-/// Matches while the timer has expired. The set has only the key 0.
-const IS_CLOSED: &str = "meta mark & 0 != @open";
 /// An Ethernet frame for `lo` with an ARP packet whose operation is invalid.
 const ARP_FRAME: [u8; 42] = {
     let mut frame = [0; 42];
@@ -44,7 +43,7 @@ fn step_for(ms: u64) -> u32 {
     fitting.last().map_or(0, |(step, _)| step)
 }
 
-/// Builds the `nft` scripts for one node's gate.
+/// Identifies the tables of one node's gate.
 #[derive(Debug, Clone, Copy)]
 pub struct GateTables {
     /// The upper three bytes of a renewal's mark. They also distinguish the tables of nodes that
@@ -63,55 +62,62 @@ impl GateTables {
     fn name(self) -> String {
         format!("systole_gate_{:06x}", self.mark >> 8)
     }
+}
 
-    /// Returns the script that deletes the tables, if they exist.
-    pub fn remove_script(self) -> String {
-        let name = self.name();
-        let remove = |family| format!("table {family} {name}\ndelete table {family} {name}\n");
-        ["inet", "arp"].map(remove).concat()
+/// Changes the gate's tables. A call may wait for another program's transaction, and fails with the
+/// kernel's error.
+#[derive(Debug)]
+pub struct GateControl {
+    tables: GateTables,
+    netlink: NfTables,
+    /// The generation of the rule set in which the tables were last found complete.
+    verified: Option<u32>,
+}
+
+impl GateControl {
+    /// Opens the netlink socket.
+    pub fn open(tables: GateTables) -> io::Result<Self> {
+        Ok(Self {
+            tables,
+            netlink: NfTables::open()?,
+            verified: None,
+        })
     }
 
-    /// Returns the script that replaces the tables with a closed gate that covers no address.
-    pub fn install_script(self) -> String {
-        let (name, mark) = (self.name(), self.mark);
-        let mut common = "set open { type mark; flags dynamic, timeout; size 1024; }\n\
-                          set ipv4 { type ipv4_addr; }\nchain renew {\n"
-            .to_owned();
-        for (mark, ms) in (mark..).zip(timeouts_ms()) {
-            let update = format!("update @open {{ meta mark & 0 timeout {ms}ms }}");
-            let _ = writeln!(common, "meta mark {mark:#x} {update} drop");
-        }
-        common.push_str("drop\n}\n");
-        let renew = format!("lo meta mark & 0xffffff00 == {mark:#x} goto renew");
-        let hook = |it| format!("chain {it} {{ type filter hook {it} priority {PRIORITY};");
-        let (prerouting, input, output) = (hook("prerouting"), hook("input"), hook("output"));
-        // Neighbour advertisements have the advertised address as their source.
-        format!(
-            "{}table inet {name} {{\n{common}set ipv6 {{ type ipv6_addr; }}\n\
-             {prerouting}\nip daddr @ipv4 {IS_CLOSED} drop\nip6 daddr @ipv6 {IS_CLOSED} drop\n}}\n\
-             {output}\noif {renew}\n\
-             ip saddr @ipv4 {IS_CLOSED} drop\nip6 saddr @ipv6 {IS_CLOSED} drop\n}}\n}}\n\
-             table arp {name} {{\n{common}{input}\niif {renew}\n}}\n\
-             {output}\narp saddr ip @ipv4 {IS_CLOSED} drop\n}}\n}}\n",
-            self.remove_script()
-        )
+    /// Deletes the tables, if they exist.
+    pub fn remove(&mut self) -> io::Result<()> {
+        self.netlink.commit(rules::remove(&self.tables.name()))
     }
 
-    /// Returns the script that makes the gate cover exactly these addresses. The timer keeps running.
-    pub fn cover_script(self, addresses: &BTreeSet<IpAddr>) -> String {
-        let (name, mut script) = (self.name(), String::new());
-        for (family, set) in [("inet", "ipv4"), ("inet", "ipv6"), ("arp", "ipv4")] {
-            let members = addresses
-                .iter()
-                .filter(|ip| ip.is_ipv4() == (set == "ipv4"));
-            let members: Vec<String> = members.map(IpAddr::to_string).collect();
-            let _ = writeln!(script, "flush set {family} {name} {set}");
-            if !members.is_empty() {
-                let members = members.join(", ");
-                let _ = writeln!(script, "add element {family} {name} {set} {{ {members} }}");
-            }
+    /// Replaces the tables with a closed gate that covers no address.
+    pub fn install(&mut self) -> io::Result<()> {
+        self.netlink.commit(rules::install(
+            &self.tables.name(),
+            self.tables.mark,
+            timeouts_ms(),
+        ))
+    }
+
+    /// Makes the gate cover exactly these addresses. The timer keeps running.
+    pub fn cover(&mut self, addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
+        self.netlink
+            .commit(rules::cover(&self.tables.name(), addresses))
+    }
+
+    /// Whether another program has added rules to the tables or deleted some.
+    pub fn is_damaged(&mut self) -> io::Result<bool> {
+        let generation = self.netlink.generation()?;
+        if self.verified == Some(generation) {
+            return Ok(false);
         }
-        script
+        let name = self.tables.name();
+        let changes = rules::install(&name, self.tables.mark, timeouts_ms());
+        if self.netlink.count_rules(&name)? == rules::count(&changes) {
+            self.verified = Some(generation);
+            return Ok(false);
+        }
+        // A concurrent transaction makes the dump unreliable.
+        Ok(self.netlink.generation()? == generation)
     }
 }
 

@@ -14,6 +14,7 @@ pub mod gate;
 pub mod lease;
 pub mod link;
 mod ndp;
+pub(crate) mod nf_tables;
 pub mod nft;
 pub(crate) mod recovery;
 mod types;

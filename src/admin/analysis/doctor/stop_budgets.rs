@@ -51,9 +51,9 @@ fn ungated_addresses(cib: &Cib) -> impl Iterator<Item = Finding> {
         ),
         object: owner.resource().to_owned(),
         why: "The node's address gate is not working, so failover waits for fencing or the default short \
-              lease. The gate needs nftables, and cannot cover an address in another network \
-              namespace.",
-        command: "apt install nftables      (on that node; its guard logs other causes)".into(),
+              lease. The gate needs a kernel with nftables, and cannot cover an address in another \
+              network namespace.",
+        command: "modprobe nf_tables      (on that node; its guard logs other causes)".into(),
     })
 }
 

@@ -526,7 +526,7 @@ pub const OPTIONS: &[ClusterOption] = &[
         Systole,
         "How long an independent IP address answers after its node last reached a majority. If \
          set, another node takes over as soon as that time has passed, and with `requires=quorum` does not \
-         wait for fencing. Needs nftables, and is \
+         wait for fencing. Needs a kernel with nftables, and is \
          limited to the short lease of the timing profile",
     )),
     without_default(option(

@@ -322,3 +322,30 @@ fn the_target_of_a_migration_starves_its_watchdog_though_nothing_runs() {
     state.handle_message(Mono(2_000), GuardMessage::Step(rsc, Some(settled)));
     assert!(state.may_feed(Mono(6_000)));
 }
+
+#[test]
+fn restarted_guard_keeps_the_gate_closed_after_a_late_renewal() {
+    let mut first = state_after([
+        step("vip", LeaseExpiryAction::Stop, 350, Some(250)),
+        may_run("vip"),
+    ]);
+    first.handle_message(Mono(1_100), GuardMessage::Renewed(7_000, 1_100));
+    let dir = tempfile::tempdir().unwrap();
+    let mut second = GuardState::default();
+    for state in [&mut first, &mut second] {
+        crate::guard::Journal::open(dir.path(), state, Mono(1_110)).unwrap();
+    }
+    second.handle_message(Mono(1_150), GuardMessage::Renewed(7_000, 1_150));
+    assert_eq!(second.gate_target().unwrap().open_until, Mono(1_050));
+}
+
+#[test]
+fn gate_follows_a_changed_step_of_a_running_address() {
+    let short = |rsc| step(rsc, LeaseExpiryAction::Stop, 350, Some(250));
+    let mut state = state_after([may_run("vip"), may_run("vip2"), short("vip"), short("vip2")]);
+    let covered =
+        |state: &GuardState| Vec::from_iter(state.gate_target().unwrap().addresses.into_keys());
+    assert_eq!(covered(&state), ["vip", "vip2"].map(RscId::from));
+    state.handle_message(Mono(1_000), step("vip", LeaseExpiryAction::Keep, 0, None));
+    assert_eq!(covered(&state), [RscId::from("vip2")]);
+}
