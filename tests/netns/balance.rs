@@ -264,8 +264,8 @@ fn reports_stopped_only_after_the_table_is_removed() {
         &lab,
         "host1",
         "cp /usr/sbin/nft /run/nft.real && cat > /run/nft <<'X'\n#!/bin/sh\n\
-         if [ \"$1\" = delete ]; then\n  [ ! -e /run/stuck ] || { echo 'Error: it is held' >&2; exit 1; }\n  \
-         [ ! -e /run/slow ] || sleep 2\nfi\nexec /run/nft.real \"$@\"\nX\n\
+         script=$(cat)\nif [ \"${script#delete table}\" != \"$script\" ]; then\n  [ ! -e /run/stuck ] || { echo 'Error: it is held' >&2; exit 1; }\n  \
+         [ ! -e /run/slow ] || sleep 2\nfi\necho \"$script\" | /run/nft.real \"$@\"\nX\n\
          chmod 755 /run/nft && mount --bind /run/nft /usr/sbin/nft",
     );
     let agent = |action| {

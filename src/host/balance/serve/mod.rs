@@ -443,8 +443,8 @@ impl BalancerProcess {
     }
 
     async fn plane(&mut self, choice: DataPlaneChoice) -> Result<Arc<DataPlane>, OcfError> {
-        // Reuse the nftables data plane if it is already known. Detecting it again would run `nft`
-        // and stall the main loop, which all virtual servers share.
+        // Reuse the nftables data plane if it is already known. Closing a second netlink socket
+        // may stall the main loop, which all virtual servers share.
         if let Some(nftables) = self.planes.get("nftables") {
             let is_chosen = match choice {
                 DataPlaneChoice::Nftables => true,

@@ -21,9 +21,18 @@ const NOTIFY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay before retrying a table that the kernel rejected.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Limits concurrent table operations. Hundreds of `nft` processes at once would all time out. They
-/// would also starve the health checks and the heartbeats to agents.
-static TABLE_OPERATIONS: Semaphore = Semaphore::const_new(4);
+/// Limits concurrent table operations, which would otherwise starve the health checks and exhaust the
+/// file descriptors. Those on nftables share their runs of `nft`, so more of them cost less.
+async fn await_turn(plane: &DataPlane) -> impl Sized + use<> {
+    static IPVS: Semaphore = Semaphore::const_new(4);
+    static NFTABLES: Semaphore = Semaphore::const_new(128);
+    let limit = if plane.name() == "ipvs" {
+        &IPVS
+    } else {
+        &NFTABLES
+    };
+    limit.acquire().await
+}
 
 /// The sequence number of an update, and the table to install (`true`) or remove (`false`).
 type TableUpdate = (u64, Option<(Table, bool)>);
@@ -135,7 +144,7 @@ async fn run_table_task(
     loop {
         let (sequence, table) = updates_rx.borrow_and_update().clone();
         if let Some((table, is_wanted)) = &table {
-            let _permit = TABLE_OPERATIONS.acquire().await;
+            let _permit = await_turn(&plane).await;
             // The protocol is part of an IPVS service's identity, so changing it requires removing
             // the old service.
             let old = installed
@@ -183,7 +192,7 @@ async fn verify_table(plane: &DataPlane, desired: Option<&(Table, bool)>) -> Ver
     let Some((table, true)) = desired else {
         return Ok(true);
     };
-    let _permit = TABLE_OPERATIONS.acquire().await;
+    let _permit = await_turn(plane).await;
     let is_intact = plane.is_installed(table).await?;
     if !is_intact {
         plane.install(table).await?;

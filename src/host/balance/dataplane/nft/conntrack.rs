@@ -1,8 +1,10 @@
 //! Conntrack queries for a virtual server: counts connections per server and deletes those of
 //! removed servers.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, PoisonError};
 
 use netlink_packet_netfilter::conntrack::{
     ConntrackAttribute, ConntrackMessage, IPTuple, ProtoInfo, ProtoInfoTCP, ProtoTuple, Tuple,
@@ -12,6 +14,7 @@ use netlink_packet_netfilter::{
 };
 use netlink_proto::sys::protocols::NETLINK_NETFILTER;
 use nix::errno::Errno;
+use tokio::sync::OnceCell;
 
 use super::text::Family;
 use crate::balance::dataplane::netlink::NetlinkSocket;
@@ -154,6 +157,29 @@ async fn list_connections(
         .collect())
 }
 
+/// Shares dumps among concurrent updates, because each one walks the kernel's whole hash table.
+#[derive(Debug, Default)]
+pub(super) struct SharedDumps(
+    std::sync::Mutex<BTreeMap<Family, Arc<OnceCell<Arc<[TrackedConnection]>>>>>,
+);
+
+impl SharedDumps {
+    /// Returns a dump that began after this call.
+    async fn next(&self, family: Family) -> io::Result<Arc<[TrackedConnection]>> {
+        let upcoming = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let shared = Arc::clone(upcoming().entry(family).or_default());
+        let dump = || async {
+            // Lets the other tables of the same transaction join.
+            tokio::task::yield_now().await;
+            upcoming().remove(&family);
+            list_connections(&NetlinkSocket::open(NETLINK_NETFILTER)?, family)
+                .await
+                .map(Arc::from)
+        };
+        shared.get_or_try_init(dump).await.cloned()
+    }
+}
+
 /// Counts the active connections of each server.
 pub(super) async fn count_connections(table: &Table) -> io::Result<Vec<u32>> {
     let socket = NetlinkSocket::open(NETLINK_NETFILTER)?;
@@ -184,12 +210,13 @@ pub(super) async fn count_connections(table: &Table) -> io::Result<Vec<u32>> {
 /// firewall mark front end cannot be matched to the table, so they are identified by the server
 /// addresses in `removed`.
 pub(super) async fn delete_connections(
+    dumps: &SharedDumps,
     table: &Table,
     family: Family,
     removed: &[SocketAddr],
 ) -> io::Result<()> {
     let socket = NetlinkSocket::open(NETLINK_NETFILTER)?;
-    for tracked in list_connections(&socket, family).await? {
+    for tracked in dumps.next(family).await?.iter() {
         let is_configured = table.servers.iter().any(|s| tracked.is_served_by(s));
         let at = |removed: &SocketAddr| {
             removed.ip() == tracked.server.ip()
@@ -198,7 +225,7 @@ pub(super) async fn delete_connections(
         if is_configured || !(tracked.belongs_to(table) || removed.iter().any(at)) {
             continue;
         }
-        let name = vec![ConntrackAttribute::CtaTupleOrig(tracked.name)];
+        let name = vec![ConntrackAttribute::CtaTupleOrig(tracked.name.clone())];
         match socket
             .execute(message(family, ConntrackMessage::Delete(name)))
             .await

@@ -7,6 +7,7 @@
 //!
 //! Side effects: runs `nft`; reads and deletes conntrack entries over netlink.
 
+mod batch;
 mod conntrack;
 mod set_counts;
 mod slots;
@@ -20,7 +21,9 @@ use super::DataPlaneError;
 use crate::balance::machine::LocalAddress;
 use crate::balance::table::Table;
 use crate::net::link::RouteNetlink;
+use crate::net::nf_tables::NfTables;
 use crate::net::nft::{Nft as Program, NftError};
+use batch::NftBatcher;
 use text::{Family, FamilyTable};
 use transaction::NftTransaction;
 
@@ -34,21 +37,26 @@ pub(super) use text::unsupported_features;
 #[derive(Debug)]
 pub(super) struct NftPlane {
     program: Program,
+    batcher: Box<NftBatcher>,
+    dumps: Box<conntrack::SharedDumps>,
 }
 
 impl NftPlane {
     pub(super) async fn detect() -> Result<Self, DataPlaneError> {
         let missing = |e| DataPlaneError::Missing(format!("{e}, or load the module ip_vs"));
         let program = Program::find().map_err(missing)?;
-        // Query a single table, because listing all tables makes `nft` read every rule. The table
-        // does not have to exist.
-        match program.query(&["list", "table", "ip", "systole"]).await {
-            Ok(_) => Ok(Self { program }),
-            Err(e) if e.is_absent() => Ok(Self { program }),
-            Err(NftError::Refused(cause)) => Err(DataPlaneError::Missing(format!(
+        match NfTables::open().and_then(|mut it| it.generation().map(|_| it)) {
+            Ok(netlink) => Ok(Self {
+                dumps: Box::default(),
+                batcher: Box::new(NftBatcher::new(program.clone(), netlink)),
+                program,
+            }),
+            Err(e) if e.kind() == io::ErrorKind::PermissionDenied => Err(
+                DataPlaneError::Permission("query the kernel for nftables".to_owned()),
+            ),
+            Err(cause) => Err(DataPlaneError::Missing(format!(
                 "the kernel has no nftables ({cause}); load the module nf_tables or ip_vs"
             ))),
-            Err(other) => Err(nft_error("query the kernel for nftables", other)),
         }
     }
 
@@ -66,7 +74,7 @@ impl NftPlane {
             let change =
                 NftTransaction::new(&name, family, family_table.as_ref(), listed.as_deref());
             let operation = format!("set table {} {name}", family.keyword());
-            let result = self.program.apply(change.text()).await;
+            let result = self.batcher.apply(change.text()).await;
             result.map_err(|e| nft_error(&operation, e))?;
             let Some(family_table) = &family_table else {
                 continue;
@@ -77,7 +85,8 @@ impl NftPlane {
                     listed.as_deref().unwrap_or_default(),
                     family_table,
                 );
-                let deleted = conntrack::delete_connections(table, family, &removed).await;
+                let deleted =
+                    conntrack::delete_connections(&self.dumps, table, family, &removed).await;
                 deleted.map_err(|e| conntrack_error("close connections to removed servers", &e))?;
             }
             self.seal(&name, family_table).await?;
@@ -99,8 +108,11 @@ impl NftPlane {
             "add the checksum chain to table {} {name}",
             family.keyword()
         );
-        let args = ["add", "chain", family.keyword(), name, &seal];
-        self.run_nft(&operation, &args).await.map(drop)
+        let script = format!("add chain {} {name} {seal}\n", family.keyword());
+        self.batcher
+            .apply(script)
+            .await
+            .map_err(|e| nft_error(&operation, e))
     }
 
     pub(super) async fn remove(&self, table: &Table) -> Result<(), DataPlaneError> {
@@ -108,8 +120,8 @@ impl NftPlane {
         for family in Family::BOTH {
             if self.list(family, &name).await?.is_some() {
                 let operation = format!("delete table {} {name}", family.keyword());
-                let args = ["delete", "table", family.keyword(), &name];
-                self.run_nft(&operation, &args).await?;
+                let deleted = self.batcher.apply(format!("{operation}\n")).await;
+                deleted.map_err(|e| nft_error(&operation, e))?;
             }
         }
         Ok(())
@@ -167,12 +179,8 @@ impl NftPlane {
     /// Lists a table without set elements. Returns `None` if it does not exist.
     async fn list(&self, family: Family, name: &str) -> Result<Option<String>, DataPlaneError> {
         let operation = format!("list table {} {name}", family.keyword());
-        let args = ["-s", "-t", "-n", "list", "table", family.keyword(), name];
-        match self.program.query(&args).await {
-            Ok(listed) => Ok(Some(listed)),
-            Err(e) if e.is_absent() => Ok(None),
-            Err(e) => Err(nft_error(&operation, e)),
-        }
+        let listed = self.batcher.list((family, name.to_owned())).await;
+        listed.map_err(|e| nft_error(&operation, e))
     }
 
     async fn run_nft(&self, operation: &str, args: &[&str]) -> Result<String, DataPlaneError> {

@@ -39,7 +39,7 @@ pub(super) const CLOSED_TIMEOUT_S: u32 = 120;
 const HASH_SEED: u32 = 0x5157;
 
 /// Address family. Each has its own table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Family {
     V4,
     V6,
