@@ -21,6 +21,9 @@ pub mod vrrp;
 
 pub mod balance;
 
+#[doc(hidden)]
+pub mod in_process;
+
 mod released;
 
 #[cfg(test)]

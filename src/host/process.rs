@@ -26,6 +26,7 @@ pub use orphans::kill_marked_now;
 pub use orphans::{EnvMarker, kill_leftovers, kill_marked};
 pub use port_owner::describe_bind_error;
 pub use priority::set_realtime_priority;
+pub(crate) use priority::{reset_oom_protection, set_low_realtime_priority};
 pub use streams::CapturedOutput;
 pub use usage::Usage;
 
@@ -369,13 +370,17 @@ fn spawn_in_own_group(program: &Path, args: &[&OsStr], silent: bool) -> io::Resu
     if silent {
         command.stdout(Stdio::null()).stderr(Stdio::null());
     }
-    let mut child = command.spawn()?;
+    let child = command.spawn()?;
     let pid = child.id();
-    // Reap the child so that it does not become a zombie.
+    reap_in_background(child).map(|()| pid)
+}
+
+/// Waits for the child on a thread of its own, so that it does not become a zombie.
+pub(crate) fn reap_in_background(mut child: std::process::Child) -> io::Result<()> {
     std::thread::Builder::new()
         .name("reaper".into())
         .spawn(move || child.wait())?;
-    Ok(pid)
+    Ok(())
 }
 
 #[cfg(test)]

@@ -39,6 +39,7 @@ mod health_checks;
 mod impairment;
 mod keepalived_tutorials;
 mod login;
+mod many;
 mod masking;
 mod metrics;
 mod outages;
@@ -72,6 +73,7 @@ fn scenarios() -> Vec<Scenario> {
     [
         vip::SCENARIOS,
         gate::SCENARIOS,
+        many::SCENARIOS,
         drain::SCENARIOS,
         balance::SCENARIOS,
         health_checks::SCENARIOS,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 31] = [
+const ORDER: [&str; 32] = [
     "seeded",
     "terms",
     "xml",
@@ -25,6 +25,7 @@ const ORDER: [&str; 31] = [
     "vip",
     "balance",
     "vrrp",
+    "in_process",
     "agents",
     "raft",
     "presence",

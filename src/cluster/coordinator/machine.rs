@@ -564,6 +564,7 @@ impl CoordinatorMachine {
             // in parallel.
             exempts_stops: matches!(self.authority, CommandAuthority::Alone(_)),
             batch: usize::try_from(t.execution.graph.batch_limit).unwrap_or(0),
+            allows_batches: matches!(per_node, Ok(0) | Err(_)),
             per_node: match per_node {
                 Ok(0) | Err(_) => self.settings.actions_per_node.max(1),
                 Ok(limit) => limit,

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use systole_host::in_process::InProcessKind;
+
 use crate::clock::Mono;
 use crate::graph::{Action, ActionId, ActionKind, Graph, RscRef, Synapse, Task};
 use crate::seeded::{Bug, seeded};
@@ -37,6 +39,20 @@ pub(super) struct GraphExecution {
     by_action: BTreeMap<ActionId, usize>,
     /// Ready synapses in dispatch order, which is independent of the order of results.
     ready: BTreeSet<DispatchOrder>,
+    /// Per synapse; `None` for migrations and actions that run no agent.
+    slots: Vec<Option<NodeSlot>>,
+    /// The actions in flight on each node: ordinary ones, then batched ones.
+    node_loads: Vec<[usize; 2]>,
+}
+
+/// How an action counts against its node's limit.
+#[derive(Debug, Clone, Copy)]
+struct NodeSlot {
+    /// Index into `GraphExecution::node_loads`.
+    node: usize,
+    is_batched: bool,
+    /// Whether the action runs even if the limit is reached.
+    is_exempt: bool,
 }
 
 /// Dispatch order of ready synapses. Stops and demotions go first, because moving a resource has to
@@ -45,15 +61,20 @@ pub(super) struct GraphExecution {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct DispatchOrder {
     is_deferred: bool,
+    /// The monitors of the first addresses must not delay the starts of the others.
+    is_batched_monitor: bool,
     /// The synapse's index in the graph.
     synapse: usize,
 }
 
 impl DispatchOrder {
     fn new(graph: &Graph, synapse: usize) -> Self {
-        let task = &graph.synapses[synapse].action.task;
+        let action = &graph.synapses[synapse].action;
         Self {
-            is_deferred: !matches!(task, Task::Resource(Verb::Stop | Verb::Demote)),
+            is_deferred: !matches!(action.task, Task::Resource(Verb::Stop | Verb::Demote)),
+            is_batched_monitor: is_batched(action)
+                && action.task == Verb::Monitor
+                && action.interval_ms() > 0,
             synapse,
         }
     }
@@ -68,6 +89,8 @@ pub(super) struct ConcurrencyLimits {
     pub(super) batch: usize,
     /// Resource actions per node.
     pub(super) per_node: usize,
+    /// Whether agents that run inside the daemon have a higher limit of their own.
+    pub(super) allows_batches: bool,
     /// Maximum number of migrations per node, counted on both source and target; `None` = no limit.
     pub(super) migrations: Option<usize>,
 }
@@ -94,7 +117,22 @@ impl GraphExecution {
             }
         }
         let states = vec![SynapseState::Open; graph.synapses.len()];
+        let mut nodes = BTreeMap::new();
+        let slots = graph.synapses.iter().map(|Synapse { action, .. }| {
+            let is_counted = action.kind == ActionKind::Resource && !is_migration(action);
+            let (name, next) = (
+                involved_nodes(action).pop().filter(|_| is_counted)?,
+                nodes.len(),
+            );
+            Some(NodeSlot {
+                node: *nodes.entry(name).or_insert(next),
+                is_batched: is_batched(action),
+                is_exempt: monitors_connection(action),
+            })
+        });
         Self {
+            slots: slots.collect(),
+            node_loads: vec![[0; 2]; nodes.len()],
             graph,
             states,
             in_flight: BTreeMap::new(),
@@ -119,6 +157,11 @@ impl GraphExecution {
     ) -> Option<Action> {
         let below_batch = limits.batch == 0 || self.in_flight.len() < limits.batch;
         let candidate = self.ready.iter().copied().find(|candidate| {
+            // This rejects most of the thousands of ready actions, so it comes first.
+            let is_node_full = self.is_node_full(candidate.synapse, limits);
+            if is_node_full && !limits.exempts_stops {
+                return false;
+            }
             let synapse = &self.graph.synapses[candidate.synapse];
             let is_aborted = min_priority.is_some_and(|min| i64::from(synapse.priority) < min);
             if is_aborted && !marks_completion(&synapse.action) {
@@ -135,13 +178,20 @@ impl GraphExecution {
                     .into_iter()
                     .any(|verb| synapse.action.task == verb)
                 || monitors_connection(&synapse.action);
-            let has_room = || below_batch && self.node_has_capacity(&synapse.action, limits);
+            let has_room = || {
+                below_batch
+                    && !is_node_full
+                    && self.is_below_migration_limit(&synapse.action, limits)
+            };
             synapse.action.kind == ActionKind::Pseudo
                 || ((is_exempt || has_room()) && !blocked(&synapse.action))
         })?;
         self.ready.remove(&candidate);
         let action = self.graph.synapses[candidate.synapse].action.clone();
         self.in_flight.insert(candidate.synapse, deadline(&action));
+        if let Some(slot) = self.slots[candidate.synapse] {
+            self.node_loads[slot.node][usize::from(slot.is_batched)] += 1;
+        }
         Some(action)
     }
 
@@ -181,23 +231,28 @@ impl GraphExecution {
             .any(|a| a.task == Verb::Monitor && a.interval_ms() == 0 && base(a) == resource)
     }
 
-    fn node_has_capacity(&self, action: &Action, limits: &ConcurrencyLimits) -> bool {
-        if action.kind != ActionKind::Resource {
-            return true;
-        }
-        let nodes = involved_nodes(action);
-        let busy = |node: &str, migrations: bool| {
+    fn is_node_full(&self, synapse: usize, limits: &ConcurrencyLimits) -> bool {
+        self.slots[synapse]
+            .filter(|slot| !slot.is_exempt)
+            .is_some_and(|slot| {
+                let [ordinary, batched] = self.node_loads[slot.node];
+                match (limits.allows_batches, slot.is_batched) {
+                    (false, _) => ordinary + batched >= limits.per_node,
+                    (true, false) => ordinary >= limits.per_node,
+                    (true, true) => batched >= InProcessKind::BATCH_SIZE,
+                }
+            })
+    }
+
+    fn is_below_migration_limit(&self, action: &Action, limits: &ConcurrencyLimits) -> bool {
+        let migrates = |it: &Action| it.kind == ActionKind::Resource && is_migration(it);
+        let busy = |node: &str| {
             self.in_flight()
-                .filter(|a| a.kind == ActionKind::Resource && is_migration(a) == migrations)
-                .filter(|a| involved_nodes(a).contains(&node))
+                .filter(|it| migrates(it) && involved_nodes(it).contains(&node))
                 .count()
         };
-        if is_migration(action) {
-            return limits
-                .migrations
-                .is_none_or(|limit| nodes.iter().all(|node| busy(node, true) < limit));
-        }
-        nodes.iter().all(|node| busy(node, false) < limits.per_node)
+        let limit = limits.migrations.filter(|_| migrates(action));
+        limit.is_none_or(|limit| involved_nodes(action).iter().all(|node| busy(node) < limit))
     }
 
     /// Returns the in-flight actions.
@@ -283,7 +338,9 @@ impl GraphExecution {
 
     fn close_synapse(&mut self, i: usize, to: SynapseState) {
         self.ready.remove(&DispatchOrder::new(&self.graph, i));
-        self.in_flight.remove(&i);
+        if let Some(slot) = self.in_flight.remove(&i).and(self.slots[i]) {
+            self.node_loads[slot.node][usize::from(slot.is_batched)] -= 1;
+        }
         self.states[i] = to;
     }
 
@@ -366,6 +423,11 @@ fn monitors_connection(action: &Action) -> bool {
         && action.rsc.as_deref().is_some_and(is_connection)
 }
 
+fn is_batched(action: &Action) -> bool {
+    (action.rsc.as_deref())
+        .is_some_and(|rsc| InProcessKind::is_batched(rsc.provider.as_deref(), &rsc.kind))
+}
+
 fn is_migration(action: &Action) -> bool {
     matches!(
         action.task,
@@ -429,11 +491,41 @@ mod tests {
         std::iter::from_fn(next).map(|action| action.key).collect()
     }
 
+    #[test]
+    fn addresses_have_their_own_limit_unless_the_operator_sets_one() {
+        let keys: Vec<String> = (0..300).map(|n| format!("r{n}_start n1")).collect();
+        for (allows_batches, expected) in [(true, 4 + InProcessKind::BATCH_SIZE), (false, 4)] {
+            let mut graph = walk(&keys.iter().map(String::as_str).collect::<Vec<_>>()).graph;
+            for synapse in graph.synapses.iter_mut().step_by(2) {
+                let other = synapse.action.rsc.as_deref().unwrap().clone();
+                let address = RscRef {
+                    provider: Some("systole".into()),
+                    kind: "IPaddr2".into(),
+                    ..other
+                };
+                synapse.action.rsc = Some(address.into());
+            }
+            let limits = ConcurrencyLimits {
+                exempts_stops: false,
+                allows_batches,
+                batch: 0,
+                per_node: 4,
+                migrations: None,
+            };
+            let mut execution = GraphExecution::new(graph);
+            assert_eq!(start_ready_actions(&mut execution, limits).len(), expected);
+            execution.confirm(ActionId(1));
+            execution.fail(ActionId(2));
+            assert_eq!(start_ready_actions(&mut execution, limits).len(), 2);
+        }
+    }
+
     // rules/cluster §10.1
     #[test]
     fn only_post_notifications_follow_a_failed_action() {
         let limits = ConcurrencyLimits {
             exempts_stops: false,
+            allows_batches: true,
             batch: 0,
             per_node: 10,
             migrations: None,
@@ -476,6 +568,7 @@ mod tests {
     fn completed_starts_of_a_cloned_group_are_notified_after_an_abort() {
         let limits = ConcurrencyLimits {
             exempts_stops: false,
+            allows_batches: true,
             batch: 0,
             per_node: 10,
             migrations: None,
@@ -508,6 +601,7 @@ mod tests {
     fn in_flight_actions_respect_limits() {
         let none = ConcurrencyLimits {
             exempts_stops: false,
+            allows_batches: true,
             batch: 0,
             per_node: 10,
             migrations: None,

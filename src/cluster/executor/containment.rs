@@ -146,6 +146,13 @@ impl ProcessTable {
             if started < since {
                 continue;
             }
+            // The helpers of native agents serve the whole node.
+            if self
+                .read(pid, "cmdline")
+                .is_some_and(|it| it.starts_with("systole\0agent\0"))
+            {
+                continue;
+            }
             let cgroups = self.read(pid, "cgroup").unwrap_or_default();
             let path = cgroups.lines().find_map(|line| line.strip_prefix("0::"));
             let owner = path.and_then(|path| path.rsplit('/').find_map(&owner));

@@ -14,24 +14,25 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::clock::{self, Mono};
 use crate::counts;
 use crate::language::secret::{SecretMasker, mask_values};
-use crate::process::{self, ControlGroup, ProcessExit, secrets};
+use crate::process::{self, ControlGroup, secrets};
 use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Standard, Term, Verb};
 
 use super::agent::find::{self, AgentLookupError};
 use super::agent::{AgentEnvironment, lsb, ocf, systemd};
-use super::agent_output::{self, AgentOutputStore, FailureOutput, RunOutput};
+use super::agent_output::{self, AgentOutputStore, RunOutput};
 use super::call_ids::CallIdAllocator;
 use super::local::LocalResourceTracker;
 use super::machine::{Machine, Now};
 use super::types::{
-    DeviceTask, Effect, Event, Execution, Invocation, Metadata, OperationCommand, Outcome, Report,
-    RunId,
+    DeviceTask, Effect, Event, Invocation, Metadata, OperationCommand, Outcome, Report, RunId,
 };
 
 mod agent_metadata;
+mod logging;
 
 pub use agent_metadata::metadata_text;
 use agent_metadata::read_metadata;
+use logging::{log_failure, log_output, log_success, record_result_metrics};
 
 /// Executor configuration.
 #[derive(Debug, Clone)]
@@ -53,7 +54,7 @@ pub struct Config {
     pub ready: Option<PreStartHook>,
 }
 
-/// Hook called before each start. An error fails the start.
+/// Hook called before each start and incoming migration. An error fails the operation.
 #[derive(Clone)]
 pub struct PreStartHook(pub Arc<dyn Fn(&Invocation) -> Result<(), String> + Send + Sync>);
 
@@ -173,6 +174,8 @@ impl Handle {
 /// Capacity of the event queue. Senders wait when the queue is full. Commands come from a single
 /// coordinator, which retries them.
 const EVENT_QUEUE_CAPACITY: usize = 1024;
+/// A step costs time for every resource of the node, so it takes all queued events, up to this many.
+const MAX_EVENTS_PER_STEP: usize = 32;
 /// Number of attempts to load a secret. A node that has just rejoined may still be receiving the
 /// secrets it missed from its peers.
 const SECRET_LOAD_ATTEMPTS: u32 = 15;
@@ -206,6 +209,7 @@ pub fn start_with_agent_registry(
     let (out, outbox) = mpsc::unbounded_channel();
     let (status_sender, status) = watch::channel(ExecutorStatus::default());
     let agent_env = Arc::new(config.place.clone());
+    systole_host::in_process::enable();
     create_directories(&config);
     // Also check `run_dir/agents`, where older releases register their running agents.
     let killed = process::kill_leftovers(&config.run_dir.join("agents"))
@@ -327,15 +331,21 @@ impl ExecutorDriver {
                 },
                 () = sleep(wake) => Some(Event::Tick),
             };
-            if let Some(event) = event {
-                self.handle(event);
-                self.steps.fetch_add(1, Ordering::Relaxed);
-            }
+            let queued =
+                std::iter::from_fn(|| self.results.1.try_recv().or_else(|_| inbox.try_recv()).ok());
+            let events: Vec<Event> = event
+                .into_iter()
+                .chain(queued)
+                .take(MAX_EVENTS_PER_STEP)
+                .collect();
+            self.steps.fetch_add(events.len() as u64, Ordering::Relaxed);
+            self.handle(events);
+            tokio::task::yield_now().await;
         }
     }
 
-    fn handle(&mut self, event: Event) {
-        match &event {
+    fn note_event(&mut self, event: &Event) {
+        match event {
             Event::Ended(run, _) => drop(self.kills.remove(run)),
             Event::Metadata(agent, Some(metadata)) => {
                 if let Some(version) = self.pending_versions.remove(agent) {
@@ -345,16 +355,18 @@ impl ExecutorDriver {
             }
             _ => {}
         }
+    }
 
+    fn handle(&mut self, events: Vec<Event>) {
+        events.iter().for_each(|event| self.note_event(event));
         let mut effects = Vec::new();
         let now = Now {
             mono: Mono::now(),
             wall_s: clock::wall_s(),
         };
         let newest_term = Term(self.newest_term.load(Ordering::SeqCst));
-        self.machine
-            .step(now, Event::TermSeen(newest_term), &mut effects);
-        self.machine.step(now, event, &mut effects);
+        let events = std::iter::once(Event::TermSeen(newest_term)).chain(events);
+        self.machine.step_all(now, events, &mut effects);
 
         // Persist the counter before any effect of this step exposes a new call id.
         self.calls.record_used(self.machine.last_call());
@@ -430,7 +442,7 @@ impl ExecutorDriver {
                 active: self.machine.active(),
                 busy: self.machine.busy(),
             };
-            std::mem::replace(status, new.clone()) != new
+            std::mem::replace(status, new) != *status
         });
     }
 
@@ -455,7 +467,10 @@ impl ExecutorDriver {
         self.local.add_lease_parameters(&mut call);
         let local = Arc::clone(&self.local);
         let observed = local.begin_observation(&call, group.as_ref());
-        let ready = self.ready.clone().filter(|_| call.task == Verb::Start);
+        let ready = self
+            .ready
+            .clone()
+            .filter(|_| matches!(call.task, Verb::Start | Verb::MigrateFrom));
         let metadata = self.metadata_cache.get(&call.agent).into_iter();
         let private = metadata
             .flat_map(|(_, it)| &it.parameters)
@@ -614,21 +629,6 @@ impl Drop for ExecutorDriver {
     }
 }
 
-/// Updates the metrics for a result.
-fn record_result_metrics(result: &Execution, failed: bool) {
-    let (rsc, task) = (result.op.rsc.base(), result.op.task.as_str());
-    if failed {
-        let reason = match result.status {
-            ExecStatus::TimedOut => "timeout",
-            ExecStatus::NotInstalled => "missing",
-            _ => "exit",
-        };
-        counts::ACTION_FAILURES.add([rsc, task, reason]);
-    } else if result.op.task == Verb::Start && result.agent.kind.starts_with("IPaddr") {
-        counts::ADDRESS_MOVES.add([rsc]);
-    }
-}
-
 /// Waits until the guard has been told how to stop the resource.
 async fn wait_for_guard(
     guard_notice: Option<(GuardNotifier, Invocation)>,
@@ -747,7 +747,11 @@ async fn run_masked(
     };
     spec.group = group;
     spec.register = registry_dir;
-    let output = process::run(spec, stop).await;
+    let mut stop = std::pin::pin!(stop);
+    let output = match systole_host::in_process::run(&spec, &mut stop).await {
+        Some(output) => output,
+        None => process::run(spec, stop).await,
+    };
     let secrets = agent_output::secret_values(masker, &configured, &call.params);
     log_output(&call, &output, &secrets);
     let mut outcome = if ocf {
@@ -817,60 +821,6 @@ fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outco
         "failed to run agent for {operation} of {resource}: {error}"
     );
     Outcome::failed(status, rc, error.to_string())
-}
-
-/// Logs a successful operation that has changed the resource's state.
-fn log_success(result: &Execution) {
-    let (op, node) = (&result.op, &result.node);
-    if !result.failed() && !matches!(op.task, Verb::Monitor | Verb::Notify) {
-        let ms = result.exec_ms.unwrap_or(0);
-        tracing::info!(%node, resource = %op.rsc, operation = %op, "{op} on {node} succeeded in {ms} ms");
-    }
-}
-
-/// Logs a failure with the agent's output at a level that is enabled by default.
-fn log_failure(failure: &FailureOutput) {
-    let FailureOutput {
-        op,
-        rsc,
-        node,
-        how,
-        lines,
-        ..
-    } = failure;
-    if lines.is_empty() {
-        tracing::warn!(%node, resource = %rsc, operation = %op, "{op} on {node} failed: {how}");
-    } else {
-        tracing::warn!(
-            %node,
-            resource = %rsc,
-            operation = %op,
-            "{op} on {node} failed: {how}; the agent printed:\n    {}",
-            lines.join("\n    ")
-        );
-    }
-}
-
-fn log_output(call: &Invocation, output: &process::ProcessOutput, secrets: &[String]) {
-    let (resource, operation, ms) = (&call.rsc, &call.task, output.run_ms);
-    match &output.how {
-        ProcessExit::Exited(0) => tracing::debug!(%resource, %operation, ms, "agent succeeded"),
-        how => tracing::debug!(%resource, %operation, ms, ?how, "agent finished"),
-    }
-    for (stream, captured) in [("stdout", &output.stdout), ("stderr", &output.stderr)] {
-        if !captured.is_empty() {
-            let text = mask_values(&captured.text(), secrets);
-            tracing::debug!(%resource, %operation, stream, text = text.trim_end(), "agent output");
-        }
-        if captured.truncated() {
-            tracing::warn!(
-                %resource,
-                %operation,
-                stream,
-                "the {stream} of {operation} of {resource} exceeded the size limit and was truncated"
-            );
-        }
-    }
 }
 
 #[cfg(test)]

@@ -22,6 +22,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use systole_host::in_process::InProcessKind;
+
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{AgentName, ExecStatus, OcfExit, OpKey, RscId, Term, TransitionKey, Verb};
@@ -109,6 +111,24 @@ impl Machine {
 
     /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+        self.step_all(now, [event], effects);
+    }
+
+    /// Handles several events, and only then searches all resources for operations to start.
+    pub(super) fn step_all(
+        &mut self,
+        now: Now,
+        events: impl IntoIterator<Item = Event>,
+        effects: &mut Vec<Effect>,
+    ) {
+        for event in events {
+            self.handle(now, event, effects);
+        }
+        self.queue_due_operations(now);
+        self.start_ready_operations(now, effects);
+    }
+
+    fn handle(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Command(command) => self.on_command(now, *command, effects),
             Event::TermSeen(term) => self.on_term_seen(term, effects),
@@ -148,8 +168,6 @@ impl Machine {
             Event::Interrupt(resources) => self.interrupt(&resources, effects),
             Event::Tick => {}
         }
-        self.queue_due_operations(now);
-        self.start_ready_operations(now, effects);
     }
 
     /// Returns the next time at which an operation becomes due.
@@ -586,18 +604,24 @@ impl Machine {
     }
 
     fn start_ready_operations(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let mut running = self
-            .resources
-            .values()
-            .filter(|rsc| rsc.running.is_some())
-            .count();
+        // Ordinary agents, and those that run inside the daemon.
+        let mut free = [self.limit, InProcessKind::BATCH_SIZE];
+        let class = |op: &QueuedOp| {
+            let agent = &op.command.agent;
+            usize::from(InProcessKind::is_batched(
+                agent.provider.as_deref(),
+                &agent.kind,
+            ))
+        };
         // A daemon that was frozen resumes with its old queue. If its lease has expired, the
         // resources it would start may already be running elsewhere.
         let has_lease = self.lease.is_none_or(|until| now.mono < until);
         let mut ready: Vec<(bool, u64, RscId)> = Vec::new();
         for (id, rsc) in &mut self.resources {
-            if rsc.running.is_none()
-                && let Some(op) = rsc.queue.front_mut()
+            if let Some(running) = &rsc.running {
+                let free = &mut free[class(&running.op)];
+                *free = free.saturating_sub(1);
+            } else if let Some(op) = rsc.queue.front_mut()
                 && (has_lease || !needs_lease(&op.command))
             {
                 let has_deferred_results = || {
@@ -626,11 +650,12 @@ impl Machine {
         for (_, _, id) in ready {
             let run = RunId(self.next_run);
             let rsc = self.resources.get_mut(&id).expect("ready resources exist");
-            let stops = rsc
+            let op = rsc
                 .queue
                 .front()
-                .is_some_and(|op| op.command.op.task == Verb::Stop);
-            if running >= self.limit && !stops {
+                .expect("ready resources have an operation");
+            let free = &mut free[class(op)];
+            if *free == 0 && op.command.op.task != Verb::Stop {
                 continue;
             }
             assert!(
@@ -638,7 +663,7 @@ impl Machine {
                 "one operation at a time per resource"
             );
             self.next_run += 1;
-            running += 1;
+            *free = free.saturating_sub(1);
             rsc.start_next(now.mono, run, effects);
         }
     }

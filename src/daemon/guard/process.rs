@@ -82,6 +82,7 @@ pub(crate) fn spawn(data: &Path, program: &Path) {
 /// Entry point of `systole guard`.
 pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     log::init();
+    systole_host::in_process::enable();
     let paths = Paths::from_dir_or_env(dir);
     let config = match NodeConfig::load(&paths) {
         Ok(config) => config,

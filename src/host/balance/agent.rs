@@ -2,8 +2,6 @@
 //! work is done by the balancer process, which serves all virtual servers of the node
 //! ([`super::serve`]).
 
-use std::io::{self, Write};
-
 use super::check;
 use super::client;
 use super::config::RealServerConfig;
@@ -12,7 +10,7 @@ use super::param::{BalancerParams, parse_params};
 use super::protocol::{Action, Reply, Request};
 use super::state_dir::StateDir;
 use super::table::ForwardingMethod;
-use crate::ocf::{Env, OcfError};
+use crate::ocf::{self, Env, OcfError};
 use crate::terms::OcfExit;
 
 fn reply_with_exit(exit: OcfExit) -> Reply {
@@ -21,14 +19,36 @@ fn reply_with_exit(exit: OcfExit) -> Reply {
 
 /// Runs one action. Warnings go to standard error.
 pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
-    let reply = execute_action(action, env)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
+    runtime.block_on(perform(action, env))
+}
+
+/// Runs one action on a shared thread. Returns `None` if it needs a process.
+pub(crate) async fn run_in_process(action: &str, env: &Env) -> Option<Result<OcfExit, OcfError>> {
+    // Stops are exempt from the executor's limit, and each request needs a socket.
+    static REQUESTS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(128);
+    let namespace = env.get("OCF_RESKEY_network_namespace");
+    if !matches!(action, "start" | "stop" | "monitor" | "reload-agent")
+        || namespace.is_some_and(|it| !it.trim().is_empty())
+    {
+        return None;
+    }
+    let _permit = REQUESTS.acquire().await;
+    Some(perform(action, env).await)
+}
+
+async fn perform(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
+    let reply = execute_action(action, env).await?;
     match reply.reason {
         Some(reason) => Err(OcfError::new(reply.exit, reason)),
         None => Ok(reply.exit),
     }
 }
 
-fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
+async fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
     let params: Env = env
         .iter()
         .filter_map(|(name, value)| {
@@ -62,40 +82,34 @@ fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
         }
         entered => entered?,
     }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
-    runtime.block_on(async {
-        let action = match action {
-            "validate-all" => return validate(&name, &parse_params(&params)?).await,
-            "start" => {
-                validate(&name, &parse_params(&params)?).await?;
-                Action::Start
-            }
-            "stop" => Action::Stop,
-            "reload" | "reload-agent" => {
-                validate(&name, &parse_params(&params)?).await?;
-                Action::Reload
-            }
-            _ => Action::Monitor,
-        };
-        // On start and reload, replace the balancer process if it runs an outdated binary. The new
-        // process adopts the tables without interrupting connections.
-        let may_upgrade = matches!(action, Action::Start | Action::Reload);
-        if state_dir.is_in_stale_namespace() || may_upgrade && state_dir.is_outdated() {
-            state_dir.kill_process();
+    let action = match action {
+        "validate-all" => return validate(&name, &parse_params(&params)?).await,
+        "start" => {
+            validate(&name, &parse_params(&params)?).await?;
+            Action::Start
         }
-        client::send_request(
-            &state_dir,
-            &Request {
-                action,
-                name,
-                params,
-            },
-        )
-        .await
-    })
+        "stop" => Action::Stop,
+        "reload" | "reload-agent" => {
+            validate(&name, &parse_params(&params)?).await?;
+            Action::Reload
+        }
+        _ => Action::Monitor,
+    };
+    // On start and reload, replace the balancer process if it runs an outdated binary. The new
+    // process adopts the tables without interrupting connections.
+    let may_upgrade = matches!(action, Action::Start | Action::Reload);
+    if state_dir.is_in_stale_namespace() || may_upgrade && state_dir.is_outdated() {
+        state_dir.kill_process();
+    }
+    client::send_request(
+        &state_dir,
+        &Request {
+            action,
+            name,
+            params,
+        },
+    )
+    .await
 }
 
 /// Returns the resource name, without the clone instance number. All other names derive from it.
@@ -156,7 +170,7 @@ async fn validate(name: &str, config: &BalancerParams) -> Result<Reply, OcfError
         }
     }
     for line in unsupported.iter().chain(&config.service.without_effect) {
-        drop(writeln!(io::stderr(), "WARNING: {line}"));
+        ocf::warn(&format!("WARNING: {line}"));
     }
     Ok(reply_with_exit(OcfExit::OK))
 }

@@ -76,7 +76,13 @@ async fn connect(state_dir: &StateDir) -> Result<(UnixStream, bool), OcfError> {
     if let Ok(stream) = UnixStream::connect(state_dir.socket_path()).await {
         return Ok((stream, true));
     }
+    // Of the concurrent actions in a daemon, only one starts the process.
+    static STARTING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let deadline = Instant::now() + STARTUP_TIMEOUT;
+    let _starting = STARTING.lock().await;
+    if let Ok(stream) = UnixStream::connect(state_dir.socket_path()).await {
+        return Ok((stream, false));
+    }
     let (mut next_spawn, mut backoff) = (Instant::now(), Duration::from_millis(500));
     loop {
         // An exiting process holds the lock briefly, so a new process may fail to get the lock and

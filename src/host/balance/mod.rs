@@ -32,6 +32,8 @@ mod serve;
 
 use crate::ocf;
 
+pub(crate) use agent::run_in_process;
+
 /// Mode in which the binary was invoked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum InvocationMode {

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::machine::PersistedState;
 use super::status::VirtualServerState;
 use crate::ocf::{self, Env, OcfError};
+use crate::process;
 
 /// Persisted state of a virtual server, read by the next process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +37,8 @@ pub(super) struct StateRecord {
 pub(super) struct StateDir {
     dir: PathBuf,
     namespace: String,
+    /// The environment for a new balancer process.
+    env: Env,
 }
 
 impl StateDir {
@@ -50,7 +53,14 @@ impl StateDir {
             "" => "systole-VirtualServer".to_owned(),
             name => format!("systole-VirtualServer@{name}"),
         };
+        // The balancer process belongs to no single resource, and must survive when a resource's
+        // processes are killed.
+        let mut shared = env.clone();
+        shared.retain(|name, _| {
+            !name.starts_with("OCF_RESKEY_") && !name.starts_with("OCF_RESOURCE_")
+        });
         Ok(Self {
+            env: shared,
             dir: Path::new(state).join(name),
             namespace: namespace.to_owned(),
         })
@@ -76,20 +86,16 @@ impl StateDir {
     /// running.
     pub(super) fn start_process(&self) -> Result<(), OcfError> {
         let mut command = ocf::background_command("VirtualServer", &["serve", &self.namespace]);
-        // Remove the resource's variables: the balancer process belongs to no single resource, and
-        // must survive when a resource's processes are killed.
-        for (name, _) in std::env::vars_os() {
-            let text = name.to_string_lossy();
-            if text.starts_with("OCF_RESKEY_") || text.starts_with("OCF_RESOURCE_") {
-                command.env_remove(&name);
-            }
-        }
+        command.env_clear().envs(&self.env);
         // Agents do not inherit `JOURNAL_STREAM`, so set it here to make the balancer process log
         // to the journal.
         if Path::new("/run/systemd/journal/socket").exists() {
             command.env("JOURNAL_STREAM", "0:0");
         }
-        let started = command.spawn().map(drop);
+        let started = command.spawn().and_then(|child| {
+            process::reset_oom_protection(Pid::from_child(&child));
+            process::reap_in_background(child)
+        });
         started.map_err(|error| {
             OcfError::error(format!("failed to start the balancer process: {error}"))
         })

@@ -55,7 +55,12 @@ impl PacketSocket {
     /// # Errors
     /// Fails if it is not Ethernet or the socket cannot be opened.
     pub fn open(link: &LinkInfo) -> Result<Self, PacketSocketError> {
-        Self::open_for(link, ChannelType::Layer2)
+        Self::open_for(link, ChannelType::Layer2, None)
+    }
+
+    /// Like [`Self::open`], but a stalled interface makes sending fail instead of blocking.
+    pub(crate) fn open_sender(link: &LinkInfo) -> Result<Self, PacketSocketError> {
+        Self::open_for(link, ChannelType::Layer2, Some(Duration::from_millis(100)))
     }
 
     /// Opens the interface for ARP only, so that a long-running listener is not sent other traffic.
@@ -63,10 +68,14 @@ impl PacketSocket {
     /// # Errors
     /// Fails if it is not Ethernet or the socket cannot be opened.
     pub fn listen(link: &LinkInfo) -> Result<Self, PacketSocketError> {
-        Self::open_for(link, ChannelType::Layer3(ETHERTYPE_ARP))
+        Self::open_for(link, ChannelType::Layer3(ETHERTYPE_ARP), None)
     }
 
-    fn open_for(link: &LinkInfo, channel_type: ChannelType) -> Result<Self, PacketSocketError> {
+    fn open_for(
+        link: &LinkInfo,
+        channel_type: ChannelType,
+        write_timeout: Option<Duration>,
+    ) -> Result<Self, PacketSocketError> {
         let mac = Mac::try_from(link.mac.as_slice())
             .map_err(|_| PacketSocketError::NotEthernet(link.name.clone()))?;
         let interface = NetworkInterface {
@@ -89,6 +98,7 @@ impl PacketSocket {
             socket_fd: Some(socket.try_clone().map_err(failed)?.into_raw_fd()),
             promiscuous: false,
             channel_type,
+            write_timeout,
             read_timeout: Some(Duration::from_millis(20)),
             ..Config::default()
         };
@@ -106,8 +116,7 @@ impl PacketSocket {
     }
 
     /// Returns the open socket. The last close of a packet socket blocks for about 10 ms (an RCU
-    /// grace period). To avoid this delay, the `start` action passes the socket to the announcer
-    /// process instead of closing it.
+    /// grace period).
     pub fn into_socket(self) -> OwnedFd {
         self.socket
     }

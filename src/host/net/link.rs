@@ -1,6 +1,6 @@
 //! Reads and changes links and addresses over one netlink socket, without helper programs.
 
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -50,6 +50,21 @@ pub fn lock() -> io::Result<File> {
     let namespace = File::open("/proc/self/ns/net")?;
     namespace.lock()?;
     Ok(namespace)
+}
+
+/// Like [`lock`], but lets the thread's other tasks run while it waits. `attempt` selects an exclusive
+/// or a shared lock.
+pub(crate) async fn await_lock(attempt: fn(&File) -> Result<(), TryLockError>) -> io::Result<File> {
+    loop {
+        // Waiting tasks keep no file open, because there may be thousands of them.
+        let namespace = File::open("/proc/self/ns/net")?;
+        match attempt(&namespace) {
+            Ok(()) => return Ok(namespace),
+            Err(TryLockError::Error(error)) => return Err(error),
+            Err(TryLockError::WouldBlock) => drop(namespace),
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(2)).await;
+    }
 }
 
 /// Enables `promote_secondaries`, so that removing a subnet's primary address keeps its secondary

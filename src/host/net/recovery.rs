@@ -78,6 +78,11 @@ impl<'e> LinkRecovery<'e> {
         self.state_file("watcher").exists()
     }
 
+    /// Whether the next stop will start a watcher.
+    pub(crate) fn has_fault(&self) -> bool {
+        self.state_file("fault").exists()
+    }
+
     /// Starts a watcher if a fault was recorded since the last stop. A failed stop would escalate
     /// to fencing, so an error only causes a warning.
     pub(crate) fn spawn_watcher(&self) {

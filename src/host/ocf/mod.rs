@@ -96,15 +96,33 @@ pub(crate) fn run_action(
             format!("action '{other}' is not implemented; {}", agent.usage()),
         )),
     };
+    report_outcome(env, outcome)
+}
+
+/// Writes an action's exit reason, and returns its exit status.
+pub(crate) fn report_outcome(env: &Env, outcome: Result<OcfExit, OcfError>) -> u8 {
     let exit = outcome.unwrap_or_else(|error| {
         if !error.reason.is_empty() {
             let prefix = env.get("OCF_EXIT_REASON_PREFIX");
             let prefix = prefix.map_or("ocf-exit-reason:", String::as_str);
-            drop(writeln!(io::stderr(), "{prefix}{}", error.reason));
+            warn(&format!("{prefix}{}", error.reason));
         }
         error.exit
     });
     u8::try_from(exit.0).unwrap_or(1)
+}
+
+tokio::task_local! {
+    /// Stands in for standard error while an action runs inside the daemon.
+    pub(crate) static MESSAGES: std::cell::RefCell<String>;
+}
+
+/// Writes a line to the action's standard error.
+pub(crate) fn warn(line: &str) {
+    let captured = MESSAGES.try_with(|all| all.borrow_mut().extend([line, "\n"]));
+    if captured.is_err() {
+        drop(writeln!(io::stderr(), "{line}"));
+    }
 }
 
 /// Returns the environment of this process.

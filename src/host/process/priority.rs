@@ -15,7 +15,16 @@ use thread_priority::{
 /// # Errors
 /// Fails if not permitted; the thread's priority is then unchanged.
 pub fn set_realtime_priority() -> io::Result<()> {
-    let priority = ThreadPriority::from_posix(ScheduleParams { sched_priority: 10 });
+    set_round_robin(10)
+}
+
+/// Like [`set_realtime_priority`], but behind heartbeats and the guard, for work that takes longer.
+pub(crate) fn set_low_realtime_priority() -> io::Result<()> {
+    set_round_robin(5)
+}
+
+fn set_round_robin(sched_priority: i32) -> io::Result<()> {
+    let priority = ThreadPriority::from_posix(ScheduleParams { sched_priority });
     let policy = ThreadSchedulePolicy::Realtime(RealtimeThreadSchedulePolicy::RoundRobin);
     set_thread_priority_and_policy(thread_native_id(), priority, policy).map_err(|e| match e {
         Error::OS(number) => io::Error::from_raw_os_error(number),
@@ -25,7 +34,7 @@ pub fn set_realtime_priority() -> io::Result<()> {
 
 /// Removes the OOM-killer protection that a child inherits from the daemon. Resources are treated
 /// like any other process.
-pub(super) fn reset_oom_protection(pid: Pid) {
+pub(crate) fn reset_oom_protection(pid: Pid) {
     static PROTECTED: LazyLock<bool> = LazyLock::new(|| {
         let own = std::fs::read_to_string("/proc/self/oom_score_adj");
         own.is_ok_and(|own| own.trim().parse().is_ok_and(|own: i32| own < 0))

@@ -1,21 +1,23 @@
 //! OCF entry point: maps an action and its parameters to an exit status and reason.
 
-use std::io::{self, Write};
+use std::fs::File;
+use std::io;
 use std::net::IpAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
-use super::announce;
 use super::drain;
-use super::lease;
+use super::duties::{self, Duty, HelperScope};
 use super::loss;
 use super::param::{self, VipParams};
 use super::plan::{self, AddressPlacement, Health};
+use super::session::NetworkSession;
 use crate::clock::Mono;
 use crate::net::garp::{self, PacketSocket};
-use crate::net::link::{self, LinkError, RouteNetlink};
+use crate::net::link::{self, LinkError};
 use crate::net::recovery::{LinkRecovery, WATCH_ACTION};
-use crate::net::{NetworkChange, NetworkSnapshot};
-use crate::ocf::{self, Env, OcfError, is_probe};
+use crate::net::{NetworkChange, NetworkSnapshot, gate};
+use crate::ocf::{self, Env, OcfError, is_probe, warn};
 use crate::terms::OcfExit;
 
 /// Maximum wait for carrier on a link that was just brought up.
@@ -42,34 +44,41 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
         .build()
         .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
     runtime.block_on(async {
-        match action {
-            "start" => start(env, &param).await,
-            "stop" => stop(env, &param)
-                .await
-                .inspect(|_| recovery(env).spawn_watcher()),
-            WATCH_ACTION => recovery(env).watch(has_carrier).await.map(|()| OcfExit::OK),
-            "validate-all" => validate(&param).await,
-            // Only announcement parameters are reloadable; the announcer reads them when it starts.
-            "reload" | "reload-agent" => start(env, &param).await,
-            "migrate_to" => migrate_to(env, &param).await,
-            "migrate_from" => migrate_from(env, &param).await,
-            "announce" | "hold" | "keep" | "forward" => {
-                let result = match (action, drain_address(&param)) {
-                    ("hold", _) => lease::run(env, &param).await,
-                    ("keep", Some(ip)) => drain::run_keeper(env, &param, ip).await,
-                    ("forward", Some(ip)) => drain::watch_keepers(&param, ip).await,
-                    _ => announce::run(env, &param).await,
-                };
-                result
-                    .map(|()| OcfExit::OK)
-                    .map_err(|e| OcfError::error(e.to_string()))
-            }
-            _ => monitor(env, &param).await,
-        }
+        let session = NetworkSession::open()?;
+        perform(&session, HelperScope::Address, action, env, &param).await
     })
 }
 
-fn recovery(env: &Env) -> LinkRecovery<'_> {
+/// Runs an action in the current network namespace.
+pub(super) async fn perform(
+    session: &NetworkSession,
+    scope: HelperScope,
+    action: &str,
+    env: &Env,
+    param: &VipParams,
+) -> Result<OcfExit, OcfError> {
+    let ended = |result: io::Result<()>| {
+        result
+            .map(|()| OcfExit::OK)
+            .map_err(|e| OcfError::error(e.to_string()))
+    };
+    match (action, drain_address(param)) {
+        // Only announcement parameters are reloadable, and a start announces again.
+        ("start" | "reload" | "reload-agent", _) => start(session, scope, env, param).await,
+        ("stop", _) => stop(session, env, param)
+            .await
+            .inspect(|_| recovery(env).spawn_watcher()),
+        (WATCH_ACTION, _) => recovery(env).watch(has_carrier).await.map(|()| OcfExit::OK),
+        ("validate-all", _) => validate(session, param).await,
+        ("migrate_to", _) => migrate_to(session, env, param).await,
+        ("migrate_from", _) => migrate_from(session, env, param).await,
+        ("keep", Some(ip)) => ended(drain::run_keeper(env, param, ip).await),
+        ("forward", Some(ip)) => ended(drain::watch_keepers(param, ip).await),
+        _ => monitor(session, env, param).await,
+    }
+}
+
+pub(super) fn recovery(env: &Env) -> LinkRecovery<'_> {
     LinkRecovery::new("IPaddr2", env)
 }
 
@@ -79,15 +88,19 @@ fn has_carrier(snapshot: &NetworkSnapshot, interface: &str) -> bool {
     link.is_some_and(|link| link.up && link.carrier)
 }
 
-async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
-    let netlink = RouteNetlink::connect()?;
-    let snapshot = read_network_state(&netlink, param).await?;
+async fn start(
+    session: &NetworkSession,
+    scope: HelperScope,
+    env: &Env,
+    param: &VipParams,
+) -> Result<OcfExit, OcfError> {
+    let snapshot = read_network_state(session, param).await?;
     let (placement, steps) = plan::start(&param.address, &snapshot)?;
     let adds = steps
         .iter()
         .any(|step| matches!(step, NetworkChange::Add(_)));
     if param.address.check_link {
-        let carrier = await_carrier(&netlink, &snapshot, placement, &steps).await;
+        let carrier = await_carrier(session, &snapshot, placement, &steps).await;
         if carrier.is_err() {
             // A failed start bans the resource from this node, but only until the link returns.
             recovery(env).record_fault(&snapshot.link(placement.link).name);
@@ -103,23 +116,21 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         link::promotes_secondaries(snapshot.link(placement.link));
     }
     for step in &steps {
-        netlink.apply(step).await?;
+        session.apply(step).await?;
     }
     if param.address.lease {
-        let holder = std::fs::File::open("/dev/null")
-            .and_then(|null| announce::spawn(env, "hold", null.into()));
-        holder.map_err(|e| {
+        duties::assign(env, param, scope, Duty::Lease).map_err(|e| {
             OcfError::error(format!(
                 "failed to start the process that renews the address's lifetime: {e}"
             ))
         })?;
     }
     if adds && param.address.ip.is_ipv6() && !param.address.nodad {
-        await_dad(&netlink, param, placement).await?;
+        await_dad(session, param, placement).await?;
     }
     // An earlier move may have left the address on `lo` for draining. Remove it from `lo` only now
     // that it is back on its interface. Removing it earlier would break the draining connections.
-    let reclaimed = drain::reclaim(&netlink, env, param, param.address.ip).await;
+    let reclaimed = drain::reclaim(&session.netlink, env, param, param.address.ip).await;
     reclaimed.map_err(|e| {
         OcfError::error(format!(
             "failed to remove the address from lo, where it was kept for connection draining: {e}"
@@ -129,8 +140,7 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     loss::record(env, param, param.address.nic.as_ref().unwrap_or(&link.name));
     if link.broadcast && !link.is_ethernet() {
         let nic = &link.name;
-        drop(writeln!(
-            io::stderr(),
+        warn(&format!(
             "interface {nic} is not Ethernet, so the address is not announced: neighbours learn \
              of it when they next resolve it"
         ));
@@ -139,11 +149,10 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         return Ok(OcfExit::OK);
     }
     // Send the first announcement before returning: a takeover that cannot be announced must fail.
-    let mut socket = PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
-    if let Err(e) = socket.announce(param.address.ip) {
+    if let Err(e) = session.announce(link, param.address.ip) {
         // Sending fails if the link has gone down. With `check_link_status=false`, that is not an
         // error.
-        let now = netlink.snapshot(None).await?;
+        let now = session.snapshot(None).await?;
         let is_up = now
             .find_link(&link.name)
             .is_some_and(|it| it.up && it.carrier);
@@ -152,33 +161,38 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         }
     }
     if param.announce.background {
-        let spawned = announce::spawn(env, "announce", socket.into_socket());
-        spawned
-            .map_err(|e| OcfError::error(format!("failed to start the address announcer: {e}")))?;
-    } else {
-        let result = announce::announce_in_foreground(&netlink, param).await;
-        result.map_err(|e| OcfError::error(e.to_string()))?;
+        if let Err(e) = duties::assign(env, param, scope, Duty::Announce) {
+            warn(&format!(
+                "failed to start the address announcer, so the address was announced only once: {e}"
+            ));
+        }
+        return Ok(OcfExit::OK);
+    }
+    for _ in 1..param.announce.count {
+        tokio::time::sleep(Duration::from_millis(param.announce.interval_ms)).await;
+        let snapshot = session.snapshot(None).await?;
+        if let Health::Running { link } = plan::check(&param.address, &snapshot)
+            && !(param.announce.may_be_gated && gate::is_closed(param.address.ip))
+        {
+            drop(session.announce(snapshot.link(link), param.address.ip));
+        }
     }
     Ok(OcfExit::OK)
 }
 
-async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
-    let netlink = RouteNetlink::connect()?;
+async fn stop(session: &NetworkSession, env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     loss::forget(env);
-    announce::stop_announcer(env, param);
-    lease::stop_holder(env, param);
-    // When the kernel removes a primary address, it drops the secondary addresses too, and this
-    // agent adds them back. Take the lock so that the agent does not add back an address that
-    // another agent is removing.
-    let lock = link::lock().map_err(|e| {
-        OcfError::error(format!(
-            "failed to lock /proc/self/ns/net before removing the address: {e}"
-        ))
-    })?;
-    remove(&netlink, param).await?;
-    // Unlock before running `nft`: lease renewals need this lock, and `nft` may run longer than a
-    // lease lasts.
-    drop(lock);
+    for duty in Duty::ALL {
+        duties::withdraw(env, param, duty);
+    }
+    // Wait for a renewal in progress, which would add the address back. Do not keep the lock: if this
+    // process froze, the guard could not remove any address.
+    drop(
+        link::await_lock(File::try_lock_shared)
+            .await
+            .map_err(lock_error)?,
+    );
+    remove(session, param).await?;
     // If a keeper process is draining connections (see `drain`), leave the address on `lo` for it.
     if drain::is_running(env, param) {
         return Ok(OcfExit::OK);
@@ -191,7 +205,7 @@ async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
             ))
         })?;
     }
-    let reclaimed = drain::reclaim(&netlink, env, param, param.address.ip).await;
+    let reclaimed = drain::reclaim(&session.netlink, env, param, param.address.ip).await;
     reclaimed.map_err(|e| OcfError::error(format!("failed to remove the address from lo: {e}")))?;
     Ok(OcfExit::OK)
 }
@@ -202,33 +216,39 @@ fn drain_address(param: &VipParams) -> Option<IpAddr> {
 }
 
 /// First half of a planned move. Connections that cannot be kept are dropped, as in any other move.
-async fn migrate_to(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
+async fn migrate_to(
+    session: &NetworkSession,
+    env: &Env,
+    param: &VipParams,
+) -> Result<OcfExit, OcfError> {
     if let Some(ip) = drain_address(param) {
-        let netlink = RouteNetlink::connect()?;
-        if let Err(e) = drain::start_keeper(&netlink, env, param, ip).await {
+        if let Err(e) = drain::start_keeper(&session.netlink, env, param, ip).await {
             warn(&format!(
                 "failed to drain open connections; this move drops them: {e}"
             ));
         }
     }
-    stop(env, param).await
+    stop(session, env, param).await
 }
 
 /// Second half of a planned move, on the target node.
-async fn migrate_from(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
+async fn migrate_from(
+    session: &NetworkSession,
+    env: &Env,
+    param: &VipParams,
+) -> Result<OcfExit, OcfError> {
     let Some(ip) = drain_address(param) else {
-        return start(env, param).await;
+        return start(session, HelperScope::Address, env, param).await;
     };
-    let netlink = RouteNetlink::connect()?;
-    let snapshot = read_network_state(&netlink, param).await?;
+    let snapshot = read_network_state(session, param).await?;
     let placement = plan::find_placement(&param.address, &snapshot)?;
     let forwarding =
         drain::start_forwarding(param, ip, &snapshot, snapshot.link(placement.link)).await;
-    let started = start(env, param).await?;
+    let started = start(session, HelperScope::Address, env, param).await?;
     let watched = match forwarding {
         Ok(false) => Ok(()),
-        Ok(true) => std::fs::File::open("/dev/null")
-            .and_then(|null| announce::spawn(env, "forward", null.into())),
+        Ok(true) => File::open("/dev/null")
+            .and_then(|null| duties::spawn_action(env, "forward", null.into())),
         Err(e) => Err(e),
     };
     if let Err(e) = watched {
@@ -240,23 +260,44 @@ async fn migrate_from(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError>
     Ok(started)
 }
 
-fn warn(text: &str) {
-    drop(writeln!(io::stderr(), "{text}"));
+fn lock_error(error: io::Error) -> OcfError {
+    OcfError::error(format!(
+        "failed to lock /proc/self/ns/net before removing the address: {error}"
+    ))
 }
 
 /// Removes the address. A netlink dump may miss an entry while links change, so two dumps must
 /// confirm that it is gone.
-pub(super) async fn remove(netlink: &RouteNetlink, param: &VipParams) -> Result<(), OcfError> {
-    let mut is_gone = false;
+pub(super) async fn remove(session: &NetworkSession, param: &VipParams) -> Result<(), OcfError> {
+    let (mut is_gone, mut lock) = (false, None);
     for _ in 0..MAX_REMOVE_ATTEMPTS {
-        let snapshot = netlink.snapshot(None).await?;
+        let snapshot = session.snapshot(None).await?;
+        // Without `promote_secondaries`, the kernel drops the secondary addresses with a primary one,
+        // and this agent adds them back. It must not add one that another agent is removing.
+        let mut instances = snapshot
+            .addresses
+            .iter()
+            .filter(|it| it.ip.is_ipv4() && it.ip == param.address.ip);
+        if lock.is_none() && instances.any(|it| !link::promotes_secondaries(snapshot.link(it.link)))
+        {
+            lock = Some(link::await_lock(File::try_lock).await.map_err(lock_error)?);
+            continue;
+        }
         let steps = plan::stop(&param.address, &snapshot, link::promotes_secondaries);
         if steps.is_empty() && is_gone {
             return Ok(());
         }
         is_gone = steps.is_empty();
+        if is_gone && lock.is_none() {
+            // Such an agent may be about to add this address back.
+            drop(
+                link::await_lock(File::try_lock_shared)
+                    .await
+                    .map_err(lock_error)?,
+            );
+        }
         for step in steps {
-            netlink.apply(&step).await?;
+            session.apply(&step).await?;
         }
     }
     let ip = param.address.ip;
@@ -266,17 +307,25 @@ pub(super) async fn remove(netlink: &RouteNetlink, param: &VipParams) -> Result<
     )))
 }
 
-async fn monitor(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
-    let netlink = RouteNetlink::connect()?;
-    let snapshot = netlink.snapshot(None).await?;
+async fn monitor(
+    session: &NetworkSession,
+    env: &Env,
+    param: &VipParams,
+) -> Result<OcfExit, OcfError> {
+    let mut snapshot = session.snapshot(None).await?;
+    // A dump may miss an entry while another process removes addresses.
+    if matches!(
+        plan::check(&param.address, &snapshot),
+        Health::NotRunning { .. }
+    ) {
+        snapshot = session.snapshot(None).await?;
+    }
     match plan::check(&param.address, &snapshot) {
         Health::Running { link } => {
             let link = snapshot.link(link);
             if !is_probe(env) && link.is_ethernet() && param.announce.refresh_count > 0 {
-                let mut socket =
-                    PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
                 for _ in 0..param.announce.refresh_count {
-                    drop(socket.announce(param.address.ip)); // the next monitor announces it again
+                    drop(session.announce(link, param.address.ip)); // the next monitor announces it again
                 }
             }
             Ok(OcfExit::OK)
@@ -288,25 +337,24 @@ async fn monitor(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     }
 }
 
-async fn validate(param: &VipParams) -> Result<OcfExit, OcfError> {
-    let netlink = RouteNetlink::connect()?;
-    let snapshot = read_network_state(&netlink, param).await?;
+async fn validate(session: &NetworkSession, param: &VipParams) -> Result<OcfExit, OcfError> {
+    let snapshot = read_network_state(session, param).await?;
     plan::start(&param.address, &snapshot).map(|_| OcfExit::OK)
 }
 
 /// Reads the kernel state, including routes only if the interface or prefix is unspecified.
 async fn read_network_state(
-    netlink: &RouteNetlink,
+    session: &NetworkSession,
     param: &VipParams,
-) -> Result<NetworkSnapshot, OcfError> {
+) -> Result<Rc<NetworkSnapshot>, OcfError> {
     let address = &param.address;
     let needs_routes = address.nic.is_none() || address.prefix.is_none();
-    Ok(netlink.snapshot(needs_routes.then_some(address.ip)).await?)
+    Ok(session.snapshot(needs_routes.then_some(address.ip)).await?)
 }
 
 /// Fails if the link has no carrier, after waiting briefly for a link that had to be brought up.
 async fn await_carrier(
-    netlink: &RouteNetlink,
+    session: &NetworkSession,
     snapshot: &NetworkSnapshot,
     placement: AddressPlacement,
     steps: &[NetworkChange],
@@ -324,11 +372,11 @@ async fn await_carrier(
         };
     }
     for step in up {
-        netlink.apply(step).await?;
+        session.apply(step).await?;
     }
     let deadline = Mono::now().plus(CARRIER_WAIT_MS);
     loop {
-        let now = netlink.snapshot(None).await?;
+        let now = session.snapshot(None).await?;
         let link = now.links.iter().find(|l| l.index == placement.link);
         match link {
             Some(link) if link.up && link.carrier => return Ok(()),
@@ -372,13 +420,13 @@ fn refuse_duplicate(
 
 /// Waits for IPv6 duplicate address detection, and removes the address if the detection fails.
 async fn await_dad(
-    netlink: &RouteNetlink,
+    session: &NetworkSession,
     param: &VipParams,
     placement: AddressPlacement,
 ) -> Result<(), OcfError> {
     let deadline = Mono::now().plus(DAD_WAIT_MS);
     loop {
-        let snapshot = netlink.snapshot(None).await?;
+        let snapshot = session.snapshot(None).await?;
         let local = snapshot
             .addresses
             .iter()
@@ -393,7 +441,7 @@ async fn await_dad(
             Some(_) => "duplicate address detection timed out; check the link, or set nodad=true",
             None => "disappeared during duplicate address detection",
         };
-        remove(netlink, param).await?;
+        remove(session, param).await?;
         return Err(OcfError::error(format!(
             "address {}: {problem}",
             param.address.ip

@@ -18,7 +18,7 @@ use rtnetlink::MulticastGroup;
 use rustix::process::{Pid, Signal};
 use tokio::time::Instant;
 
-use super::{announce, loss};
+use super::{loss, state_files};
 use crate::net::NetworkSnapshot;
 use crate::net::link::RouteNetlink;
 use crate::ocf::{self, Env, OcfError, OcfMetadata, parameter};
@@ -117,8 +117,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
         .map_err(failed)?;
     let result = match action {
         "validate-all" => return parse_params(env).map(|_| OcfExit::OK),
-        "monitor" | "status" if is_locked(&path) => Ok(()),
-        "monitor" | "status" => return Ok(OcfExit::NOT_RUNNING),
+        "monitor" | "status" => return Ok(monitor(env)),
         "stop" => runtime.block_on(stop(env, &path)),
         "watch" => runtime.block_on(watch(env, &parse_params(env)?)),
         _ => {
@@ -131,6 +130,14 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
         }
     };
     result.map(|()| OcfExit::OK).map_err(failed)
+}
+
+/// Checks that the watcher is running.
+pub(crate) fn monitor(env: &Env) -> OcfExit {
+    match is_locked(&lock_path(env)) {
+        true => OcfExit::OK,
+        false => OcfExit::NOT_RUNNING,
+    }
 }
 
 /// Returns the file that the watcher keeps locked. It contains the watcher's process id.
@@ -155,7 +162,7 @@ async fn start(env: &Env, params: &LinkParams<'_>, path: &Path) -> io::Result<()
     let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
     let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     publish(env, params, is_usable(&snapshot, params.interface)).await;
-    announce::create_token_dir(path)?;
+    state_files::create_parent(path)?;
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(0o600);
     let mut file = options.open(path)?;

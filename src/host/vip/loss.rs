@@ -6,8 +6,8 @@ use std::fs;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use super::announce;
 use super::param::VipParams;
+use super::state_files;
 use crate::net::link::{self, RouteNetlink};
 use crate::ocf::Env;
 
@@ -33,7 +33,7 @@ pub(super) fn record(env: &Env, param: &VipParams, interface: &str) {
     let path = directory(env).join(name);
     let text = format!("{} {interface}\n", param.address.ip);
     // If the record cannot be written, the next monitor still detects a lost address.
-    drop(announce::create_token_dir(&path).and_then(|()| fs::write(&path, text)));
+    drop(state_files::create_parent(&path).and_then(|()| fs::write(&path, text)));
 }
 
 /// Removes the record. Call this before removing the address.

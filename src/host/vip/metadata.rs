@@ -10,7 +10,7 @@ pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
          using netlink and raw frames without helper programs.",
     parameters: PARAMETERS,
     actions: ACTIONS,
-    own: &["announce", "hold", "keep", "forward", WATCH_ACTION],
+    own: &["keep", "forward", WATCH_ACTION],
 };
 
 const NONE: Option<&str> = None;

@@ -1,13 +1,11 @@
 //! The VIP agent `ocf:systole:IPaddr2`, which adds, monitors and announces a virtual address. The
-//! agent `ocf:systole:linkmonitor` watches the address's interface. Both agents run as separate
-//! processes.
+//! agent `ocf:systole:linkmonitor` watches the address's interface.
 //!
 //! Inputs: an OCF action and `OCF_RESKEY_*`; the kernel's links, addresses and routes.
 //!
 //! Outputs: netlink requests, ARP and NDP frames, an OCF exit status and reason.
 //!
-//! Side effects: netlink, packet sockets, `nft`, state files; spawns itself as a helper such as the
-//! announcer or keeper.
+//! Side effects: netlink, packet sockets, `nft`, state files; spawns itself as a helper.
 
 #[doc(hidden)]
 pub mod agent;
@@ -16,12 +14,20 @@ mod plan;
 
 mod announce;
 mod drain;
+mod duties;
+mod helper;
+mod in_process;
 mod lease;
 mod link_monitor;
 mod loss;
 mod metadata;
+mod session;
+mod state_files;
 
 use crate::ocf;
+
+pub(crate) use in_process::InProcessAgent;
+pub(crate) use link_monitor::monitor as monitor_link_watcher;
 
 /// Runs the agent and returns its exit status, if the binary was invoked as one of these agents.
 pub fn called_as(args: &[String]) -> Option<u8> {
@@ -31,5 +37,10 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         }
     }
     let rest = ocf::called_as("IPaddr2", args)?;
+    if let [action, dir] = rest
+        && action == duties::HELPER_ACTION
+    {
+        return Some(helper::main(duties::HelperDir(dir.into())).is_err().into());
+    }
     Some(ocf::main(&metadata::AGENT_METADATA, rest, agent::run))
 }

@@ -30,7 +30,7 @@ pub(crate) struct AddressConfig {
     pub(crate) noprefixroute: bool,
     pub(crate) lvs_support: bool,
     pub(crate) check_link: bool,
-    /// Whether the address expires unless the holder process renews it.
+    /// Whether the address expires unless the helper process renews it.
     pub(crate) lease: bool,
 }
 

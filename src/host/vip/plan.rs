@@ -10,7 +10,7 @@ use crate::net::{AddressInfo, LinkInfo, NetworkChange, NetworkSnapshot, NewAddre
 use crate::ocf::OcfError;
 use crate::terms::OcfExit;
 
-/// Initial lifetime of a leased address, in seconds. It is long enough for the holder process to
+/// Initial lifetime of a leased address, in seconds. It is long enough for the helper process to
 /// start.
 const INITIAL_LIFETIME_S: u32 = 10;
 

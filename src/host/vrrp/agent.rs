@@ -47,7 +47,10 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
                 };
                 recovery(env).watch(is_usable).await
             }
-            _ => monitor(env).await,
+            // This output is for operators; the cluster uses the attribute.
+            _ => monitor(env)
+                .await
+                .map(|text| drop(writeln!(io::stdout(), "{text}"))),
         }
     })?;
     Ok(OcfExit::OK)
@@ -272,7 +275,8 @@ async fn reload(env: &Env) -> Result<(), OcfError> {
     }
 }
 
-async fn monitor(env: &Env) -> Result<(), OcfError> {
+/// Checks the speaker, and returns a description of its state.
+pub(crate) async fn monitor(env: &Env) -> Result<String, OcfError> {
     match request_speaker(env, &SpeakerRequest::Status).await? {
         // A probe that finds nothing needs no exit reason.
         None if ocf::is_probe(env) => Err(OcfError::new(OcfExit::NOT_RUNNING, "")),
@@ -281,11 +285,7 @@ async fn monitor(env: &Env) -> Result<(), OcfError> {
             "the VRRP speaker has exited",
         )),
         Some(response) if has_failed(env, &response) => Err(fault_error(env, response)),
-        Some(response) => {
-            // This output is for operators; the cluster uses the attribute.
-            drop(writeln!(io::stdout(), "{}", response.text));
-            Ok(())
-        }
+        Some(response) => Ok(response.text),
     }
 }
 

@@ -36,6 +36,8 @@ mod vmac;
 
 use crate::ocf;
 
+pub(crate) use agent::monitor;
+
 /// Runs the agent and returns its exit status, if the binary was invoked as this agent.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("vrrp", args)?;

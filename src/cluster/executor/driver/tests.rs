@@ -370,7 +370,7 @@ async fn agents_of_a_crashed_daemon_are_found() {
     }
     assert_eq!(process::kill_leftovers(&register), 1);
     let output = run.await.expect("no panic");
-    assert_eq!(output.how, ProcessExit::Signaled(9));
+    assert_eq!(output.how, process::ProcessExit::Signaled(9));
     // A PID that has been reused by another process is not killed.
     std::fs::write(register.join(std::process::id().to_string()), "1").expect("writable");
     assert_eq!(process::kill_leftovers(&register), 0);

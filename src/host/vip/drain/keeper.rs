@@ -17,8 +17,8 @@ use crate::net::link::RouteNetlink;
 use crate::net::nft::Nft;
 use crate::net::{LinkInfo, NetworkChange, NewAddress};
 use crate::ocf::Env;
-use crate::vip::announce;
 use crate::vip::param::VipParams;
+use crate::vip::{duties, state_files};
 
 /// Minimum lifetime of a keeper, even without connections, so that the new host can find it.
 const MIN_LIFETIME_MS: u64 = 3000;
@@ -64,7 +64,7 @@ pub(crate) async fn start_keeper(
             link.name
         )));
     }
-    announce::create_token_dir(&path)?;
+    state_files::create_parent(&path)?;
     let state = File::options()
         .create(true)
         .truncate(true)
@@ -82,7 +82,7 @@ pub(crate) async fn start_keeper(
             .apply(&NetworkChange::Add(loopback_address(lo, ip)))
             .await;
         moved.map_err(io::Error::other)?;
-        announce::spawn(env, "keep", state.into())?;
+        duties::spawn_action(env, "keep", state.into())?;
         wait_until_ready(&path).await
     };
     if let Err(error) = setup.await {
@@ -270,7 +270,7 @@ async fn restore_arp(ip: IpAddr) -> io::Result<()> {
 }
 
 fn state_file_path(env: &Env, param: &VipParams) -> Option<PathBuf> {
-    let token = announce::token_path(env, param)?;
+    let token = state_files::base_path(env, param)?;
     let name = token.file_name()?.to_str()?;
     Some(token.with_file_name(format!("{name}.drain")))
 }

@@ -1,0 +1,186 @@
+//! Work that outlives an address's start, and how it is handed to a helper process.
+//!
+//! ```text
+//!   HA_RSCTMP/systole-IPaddr2/NAME.helper/
+//!     lock               held while the helper runs
+//!     wake               FIFO that tells the helper of a new duty
+//!     ADDRESS.lease      renew the address's lifetime
+//!     ADDRESS.announce   send its remaining announcements
+//! ```
+//!
+//! The files are the helper's whole state, so another helper can replace a killed one.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::param::VipParams;
+use super::state_files;
+use crate::clock::Mono;
+use crate::ocf::{self, Env};
+use crate::process;
+
+/// The argument that makes the agent run as a helper. The directory follows it.
+pub(super) const HELPER_ACTION: &str = "helper";
+
+/// Which helper serves an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum HelperScope {
+    /// One helper for all addresses that the daemon starts itself.
+    Node,
+    /// A helper for this address alone. What an agent process spawns is killed with its resource.
+    Address,
+}
+
+/// What the helper does for an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Duty {
+    Lease,
+    Announce,
+}
+
+impl Duty {
+    pub(super) const ALL: [Self; 2] = [Self::Lease, Self::Announce];
+
+    pub(super) fn extension(self) -> &'static str {
+        match self {
+            Self::Lease => "lease",
+            Self::Announce => "announce",
+        }
+    }
+}
+
+/// The content of a duty's file. A helper of an earlier release may read it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct DutyRecord {
+    pub(super) duty: Duty,
+    pub(super) since_ms: u64,
+    pub(super) env: Env,
+}
+
+/// The directory of one helper.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct HelperDir(pub(super) PathBuf);
+
+impl HelperDir {
+    fn new(base: &Path, scope: HelperScope) -> Self {
+        let name = match scope {
+            HelperScope::Address => base.to_owned(),
+            HelperScope::Node => {
+                let namespace = fs::metadata("/proc/self/ns/net").map_or(0, |it| it.ino());
+                base.with_file_name(format!("net-{namespace}"))
+            }
+        };
+        Self(name.with_added_extension("helper"))
+    }
+
+    /// Returns the directory of the node's helper, if that helper must renew this address.
+    pub(super) fn leasing(env: &Env, param: &VipParams) -> Option<Self> {
+        let base = state_files::base_path(env, param)?;
+        Some(Self::new(&base, HelperScope::Node)).filter(|it| it.file(&base, Duty::Lease).exists())
+    }
+
+    fn file(&self, base: &Path, duty: Duty) -> PathBuf {
+        let address = self.0.join(base.file_name().unwrap_or_default());
+        address.with_added_extension(duty.extension())
+    }
+
+    pub(super) fn wake_path(&self) -> PathBuf {
+        self.0.join("wake")
+    }
+
+    /// Whether any address depends on the helper's renewals.
+    pub(super) fn has_leases(&self) -> bool {
+        let mut entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        entries.any(|it| it.path().extension() == Some(Duty::Lease.extension().as_ref()))
+    }
+
+    /// Starts the helper with this environment, unless it is running.
+    pub(super) fn ensure_running(&self, env: &Env) -> io::Result<()> {
+        // Opening for reading does not block on a frozen file system.
+        let path = self.0.join("lock");
+        let lock = File::open(&path).or_else(|_| File::create(&path))?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => return Ok(()),
+            Err(TryLockError::Error(error)) => return Err(error),
+        }
+        let mut command = ocf::background_command("IPaddr2", &[HELPER_ACTION]);
+        // The helper holds the lock through its standard input.
+        command.arg(&self.0).env_clear().envs(env).stdin(lock);
+        process::reap_in_background(command.spawn()?)
+    }
+
+    /// A helper that has not opened its FIFO yet will read the directory anyway.
+    fn wake(&self) {
+        let mut options = File::options();
+        options
+            .read(true)
+            .write(true)
+            .custom_flags(nix::libc::O_NONBLOCK);
+        drop(
+            options
+                .open(self.wake_path())
+                .and_then(|mut fifo| fifo.write(&[0])),
+        );
+    }
+}
+
+/// Hands a duty to a helper, in place of an earlier duty of that kind.
+pub(super) fn assign(
+    env: &Env,
+    param: &VipParams,
+    scope: HelperScope,
+    duty: Duty,
+) -> io::Result<()> {
+    let base = state_files::base_path(env, param);
+    let base = base.ok_or_else(|| io::Error::other("HA_RSCTMP is not an absolute path"))?;
+    withdraw(env, param, duty);
+    let dir = HelperDir::new(&base, scope);
+    let path = dir.file(&base, duty);
+    let mut record = DutyRecord {
+        duty,
+        since_ms: Mono::now().0,
+        env: env.clone(),
+    };
+    record
+        .env
+        .retain(|name, _| name.starts_with("OCF_RESKEY_") || name == "SYSTOLE_DIR");
+    state_files::create_parent(&path)?;
+    let new = path.with_added_extension("new");
+    fs::write(&new, serde_json::to_vec(&record)?)?;
+    fs::rename(new, path)?;
+    dir.wake();
+    match scope {
+        HelperScope::Node => dir.ensure_running(&Env::new()),
+        HelperScope::Address => dir.ensure_running(env),
+    }
+}
+
+/// Takes a duty from whichever process has it. That process may finish its current round.
+pub(super) fn withdraw(env: &Env, param: &VipParams, duty: Duty) {
+    let Some(base) = state_files::base_path(env, param) else {
+        return;
+    };
+    for scope in [HelperScope::Node, HelperScope::Address] {
+        drop(fs::remove_file(
+            HelperDir::new(&base, scope).file(&base, duty),
+        ));
+    }
+    // The helpers of earlier releases exit when these files are gone.
+    drop(fs::remove_file(match duty {
+        Duty::Lease => base.with_added_extension("lease"),
+        Duty::Announce => base,
+    }));
+}
+
+/// Spawns this agent with a long-running action of connection draining.
+pub(super) fn spawn_action(env: &Env, action: &str, stdin: OwnedFd) -> io::Result<()> {
+    let mut command = ocf::background_command("IPaddr2", &[action]);
+    command.env_clear().envs(env).stdin(stdin);
+    command.spawn().map(drop)
+}

@@ -1,0 +1,119 @@
+//! Many addresses or virtual servers on one node: they share processes, but not their failures.
+
+use std::time::Duration;
+
+use systole::demo::cluster::Cluster;
+use systole::demo::lab::Lab;
+
+use crate::balance::shell;
+use crate::cluster::lab_of;
+
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "many::addresses_share_one_helper",
+        addresses_share_one_helper,
+    ),
+    (
+        "many::virtual_servers_are_monitored_without_processes",
+        virtual_servers_are_monitored_without_processes,
+    ),
+];
+
+const COUNT: usize = 30;
+
+/// Starts the resources `r0`, `r1`, ... on a single node.
+fn start(lab: &Lab, agent: impl Fn(usize) -> String) -> Cluster<'_> {
+    let cluster = Cluster::bootstrap(lab, None).unwrap();
+    cluster.await_all_online(60_000).unwrap();
+    cluster.await_level(60_000).unwrap();
+    let lines: Vec<String> = (0..COUNT)
+        .map(|n| {
+            format!(
+                "primitive r{n} ocf:systole:{} op monitor interval=1s timeout=60s\n",
+                agent(n)
+            )
+        })
+        .collect();
+    cluster
+        .load(&(lines.concat() + "property stonith-enabled=false\n"))
+        .unwrap();
+    cluster
+}
+
+fn await_count(lab: &Lab, cluster: &Cluster<'_>, command: &str, count: usize) {
+    let is_so = || {
+        shell(lab, "host1", &format!("{command} | wc -l"))
+            .trim()
+            .parse()
+            == Ok(count)
+    };
+    cluster
+        .wait(&format!("{count} lines from {command}"), 60_000, is_so)
+        .unwrap();
+}
+
+/// Waits for a period in which every resource is monitored, but few processes are created.
+fn await_monitors_without_processes(lab: &Lab, cluster: &Cluster<'_>) {
+    let next_pid = || {
+        shell(lab, "host1", "echo $$")
+            .trim()
+            .parse::<usize>()
+            .unwrap()
+    };
+    let is_quiet = || {
+        let before = next_pid();
+        std::thread::sleep(Duration::from_secs(5));
+        next_pid() - before < COUNT
+    };
+    cluster
+        .wait("monitors without processes", 60_000, is_quiet)
+        .unwrap();
+}
+
+fn addresses_share_one_helper() {
+    const ADDRESSES: &str = "ip -o address show to 10.77.0.128/26";
+    const HELPERS: &str = "pgrep -f '[a]gent IPaddr2'";
+    let lab = lab_of(1, false);
+    let cluster = start(&lab, |n| format!("IPaddr2 params ip=10.77.0.{}", 128 + n));
+    await_count(&lab, &cluster, &format!("{ADDRESSES} dynamic"), COUNT);
+    await_count(&lab, &cluster, HELPERS, 1);
+
+    shell(&lab, "host1", &format!("kill -9 $({HELPERS})"));
+    cluster
+        .crm("host1", &["--force", "resource", "stop", "r0"])
+        .unwrap();
+    // This outlasts the addresses' lifetime.
+    await_monitors_without_processes(&lab, &cluster);
+    await_count(&lab, &cluster, ADDRESSES, COUNT - 1);
+    let holds = lab.address_holds("host1", [10, 77, 0, 129].into());
+    assert_eq!(holds.len(), 1, "the address was interrupted");
+
+    // A lost address is recovered.
+    shell(&lab, "host1", "ip address flush to 10.77.0.130");
+    await_count(&lab, &cluster, ADDRESSES, COUNT - 1);
+
+    cluster.load("property stop-all-resources=true\n").unwrap();
+    await_count(&lab, &cluster, ADDRESSES, 0);
+    await_count(&lab, &cluster, HELPERS, 0);
+}
+
+fn virtual_servers_are_monitored_without_processes() {
+    const RULES: &str = "nft list ruleset | grep 'dnat to'";
+    if !std::path::Path::new("/usr/sbin/nft").exists() {
+        return crate::skip("nft is not installed");
+    }
+    let lab = lab_of(1, false);
+    let cluster = start(&lab, |n| {
+        let config = "protocol TCP; lvs_sched rr; real_server 10.77.0.2 80 { }";
+        format!(
+            "VirtualServer params plane=nftables address=\"10.77.0.100 {}\" config=\"{config}\"",
+            1000 + n
+        )
+    });
+    await_count(&lab, &cluster, RULES, COUNT);
+    await_monitors_without_processes(&lab, &cluster);
+    shell(&lab, "host1", "nft flush table ip systole_lb_r7");
+    await_count(&lab, &cluster, RULES, COUNT);
+    cluster.load("property stop-all-resources=true\n").unwrap();
+    await_count(&lab, &cluster, "nft list tables", 0);
+}
