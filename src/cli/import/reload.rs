@@ -210,6 +210,9 @@ impl PreviousImport {
     /// Whether the import generated this constraint between the `imported` resources.
     fn is_generated(&self, constraint: &Element, imported: &BTreeSet<&str>) -> bool {
         let id = id_of(constraint);
+        if let Some(group) = id.strip_suffix("-addresses-first") {
+            return constraint.is("rsc_order") && imported.contains(group);
+        }
         let ends = ["rsc", "with-rsc", "first", "then"].map(|name| constraint.get(name));
         let ends: Vec<&str> = ends.into_iter().flatten().collect();
         let has_infix = |all: &[&str]| all.iter().any(|infix| id.contains(infix));

@@ -247,3 +247,25 @@ fn notifier_starts_after_the_speaker_has_stopped() {
     let order = document.find("V-vrrp-before-notify-V-clone");
     assert!(order.is_some(), "{}", show(&document));
 }
+
+#[test]
+fn many_addresses_start_at_once_but_before_their_routes() {
+    let conf = |count: u8| {
+        instance("V", &Vec::from_iter(1..=count)).replace(
+            " interface eth0\n",
+            " interface eth0\n virtual_routes {\n10.9.0.0/16 via 10.0.0.254\n}\n",
+        )
+    };
+    let mut document = configured("");
+    for (count, is_unordered) in [(8, false), (10, true), (9, true), (2, false)] {
+        addresses_after(&mut document, &conf(count));
+        let text = show(&document);
+        assert_eq!(text.contains("ordered=false"), is_unordered, "{text}");
+        assert_eq!(text.contains("V-addresses-first"), is_unordered, "{text}");
+        assert_eq!(
+            text.contains(&format!("V-ip-{count} ) V-routes")),
+            is_unordered,
+            "{text}"
+        );
+    }
+}

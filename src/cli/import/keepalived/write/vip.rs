@@ -16,6 +16,11 @@ use super::{FailoverUnit, operations, placement, unique_id};
 /// Makes failures expire, because keepalived users do not expect to clean them up manually.
 const FAILURE_TIMEOUT: &str = "failure-timeout=30s";
 
+const ADDRESS_AGENT: &str = "ocf:systole:IPaddr2";
+/// Each member of an ordered group delays the next by two CIB writes. Small groups stay ordered,
+/// because operators append services to them.
+const MAX_ORDERED_ADDRESSES: usize = 8;
+
 /// A primitive of a failover unit.
 struct Part<'m> {
     at: &'m SourceLocation,
@@ -64,9 +69,30 @@ pub(super) fn write_vip_resources(
     for Part { at, id, body, .. } in &parts {
         builder.add_statement(at, &format!("primitive {id} {body}"))?;
     }
+    let addresses = parts
+        .iter()
+        .take_while(|part| part.body.starts_with(ADDRESS_AGENT))
+        .count();
     let members: Vec<String> = parts.into_iter().map(|part| part.id).collect();
     let line = format!("group {group} {}{added} {meta}", members.join(" "));
-    builder.add_statement(unit.at, &line)?;
+    if addresses <= MAX_ORDERED_ADDRESSES {
+        builder.add_statement(unit.at, &line)?;
+        return Ok((group, members));
+    }
+    builder.add_statement(unit.at, &format!("{line} ordered=false"))?;
+    let text = format!(
+        "{group}, an unordered group, so that its {addresses} addresses start at once; a resource \
+         that you add to it needs an order constraint"
+    );
+    builder.note_converted(unit.at, unit.name, text);
+    let (addresses, others) = (
+        members[..addresses].join(" "),
+        members[addresses..].join(" ") + &added,
+    );
+    if !others.is_empty() {
+        let line = format!("order {group}-addresses-first Mandatory: ( {addresses} ) {others}");
+        builder.add_statement(unit.at, &line)?;
+    }
     Ok((group, members))
 }
 
@@ -100,7 +126,7 @@ fn unit_parts<'m>(
                 .collect();
             let interval_s = (!per_host.iter().any(|(.., address)| address.no_track)).then_some(10);
             let body = format!(
-                "ocf:systole:IPaddr2 {} {}",
+                "{ADDRESS_AGENT} {} {}",
                 format_per_host(&params),
                 operations(interval_s)
             );
