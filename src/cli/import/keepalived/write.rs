@@ -14,6 +14,7 @@ mod alert;
 mod check;
 mod fifo_reader;
 mod ids;
+mod lease;
 mod notify;
 mod pair;
 mod params;
@@ -102,6 +103,9 @@ pub(super) fn write(
     }
     if let Some(at) = units.first().map(|unit| unit.at) {
         disable_fencing_without_device(at, hosts, context, builder)?;
+    }
+    if !is_mixed {
+        lease::write(&units, context.existing, builder)?;
     }
     if is_mixed && let Some(unit) = units.first() {
         speaker::warn_mixed_mode(unit.at, builder);

@@ -269,3 +269,16 @@ fn many_addresses_start_at_once_but_before_their_routes() {
         );
     }
 }
+
+#[test]
+fn short_adverts_of_all_instances_set_the_address_lease_once() {
+    let fast = instance("V", &[1]).replace(" interface", " version 3\n advert_int 0.2\n interface");
+    let imported = |existing, conf: &str| {
+        let mut document = configured(existing);
+        reload(&mut document, conf, false);
+        show(&document)
+    };
+    assert!(imported("", &fast).contains("address-lease=500ms"));
+    assert!(imported("property address-lease=1s", &fast).contains("address-lease=1s"));
+    assert!(!imported("", &(fast + &instance("W", &[2]))).contains("address-lease"));
+}
