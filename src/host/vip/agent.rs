@@ -221,12 +221,12 @@ async fn migrate_to(
     env: &Env,
     param: &VipParams,
 ) -> Result<OcfExit, OcfError> {
-    if let Some(ip) = drain_address(param) {
-        if let Err(e) = drain::start_keeper(&session.netlink, env, param, ip).await {
-            warn(&format!(
-                "failed to drain open connections; this move drops them: {e}"
-            ));
-        }
+    if let Some(ip) = drain_address(param)
+        && let Err(e) = drain::start_keeper(&session.netlink, env, param, ip).await
+    {
+        warn(&format!(
+            "failed to drain open connections; this move drops them: {e}"
+        ));
     }
     stop(session, env, param).await
 }
