@@ -209,6 +209,26 @@ pub async fn run(mut spec: ProcessSpec, stop: impl Future<Output = ()>) -> Proce
     }
 }
 
+/// Splits a command line at whitespace outside quotes. No shell is involved.
+pub(crate) fn split_quoted(text: &str) -> Option<Vec<String>> {
+    let mut words = Vec::new();
+    let mut current: Option<String> = None;
+    let mut quote = None;
+    for c in text.chars() {
+        match quote {
+            Some(mark) if c == mark => quote = None,
+            None if c == '"' || c == '\'' => {
+                quote = Some(c);
+                current.get_or_insert_default();
+            }
+            None if c.is_whitespace() => words.extend(current.take()),
+            _ => current.get_or_insert_default().push(c),
+        }
+    }
+    words.extend(current);
+    quote.is_none().then_some(words)
+}
+
 /// Spawns the program, retrying on ETXTBSY. That error is transient: the file is being written, or
 /// a forked process briefly holds a copy of the writer's file descriptor.
 async fn spawn_with_retry(spec: &ProcessSpec) -> io::Result<Child> {

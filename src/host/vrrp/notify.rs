@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use crate::ocf::Env;
 use crate::process::fifo::write_line;
 use crate::process::nss::ids;
-use crate::process::{ProcessExit, ProcessSpec, run, signal_text};
+use crate::process::{ProcessExit, ProcessSpec, run, signal_text, split_quoted};
 
 /// Timeout of a script, so that it cannot block the queue.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -322,26 +322,6 @@ pub(super) async fn is_node_shutting_down(env: &Env) -> bool {
     let output = run(spec, std::future::pending()).await;
     let since = output.stdout.text();
     output.how == ProcessExit::Exited(0) && !["", "0"].contains(&since.trim())
-}
-
-/// Splits at whitespace outside quotes. No shell is involved.
-fn split_quoted(text: &str) -> Option<Vec<String>> {
-    let mut words = Vec::new();
-    let mut current: Option<String> = None;
-    let mut quote = None;
-    for c in text.chars() {
-        match quote {
-            Some(mark) if c == mark => quote = None,
-            None if c == '"' || c == '\'' => {
-                quote = Some(c);
-                current.get_or_insert_default();
-            }
-            None if c.is_whitespace() => words.extend(current.take()),
-            _ => current.get_or_insert_default().push(c),
-        }
-    }
-    words.extend(current);
-    quote.is_none().then_some(words)
 }
 
 #[cfg(test)]

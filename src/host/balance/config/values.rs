@@ -7,6 +7,7 @@ use super::super::table::{Checksum, ForwardingMethod, Tunnel};
 use super::{Program, User};
 use crate::blocks::{BlockSyntaxError, Item};
 use crate::language::closest_match;
+use crate::process::split_quoted;
 
 pub(super) type ParseResult<T> = Result<T, BlockSyntaxError>;
 
@@ -227,27 +228,6 @@ pub(super) fn parse_program(item: &Item) -> ParseResult<Program> {
             "specify the full path of the program",
         )),
     }
-}
-
-/// Splits at whitespace outside quotes. No shell is involved.
-fn split_quoted(text: &str) -> Option<Vec<String>> {
-    let mut words: Vec<String> = Vec::new();
-    let mut current: Option<String> = None;
-    let mut quote = None;
-    for c in text.chars() {
-        match quote {
-            Some(mark) if c == mark => quote = None,
-            Some(_) => current.get_or_insert_default().push(c),
-            None if c == '"' || c == '\'' => {
-                quote = Some(c);
-                current.get_or_insert_default();
-            }
-            None if c.is_whitespace() => words.extend(current.take()),
-            None => current.get_or_insert_default().push(c),
-        }
-    }
-    words.extend(current);
-    quote.is_none().then_some(words)
 }
 
 /// Parses keepalived's free-form hex: spaces separate groups, a lone digit is a byte, and `x`
