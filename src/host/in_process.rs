@@ -6,6 +6,8 @@
 //!
 //! Side effects: those of the agents, on a thread of their own, because the kernel may block them.
 
+pub mod check;
+
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::rc::Rc;

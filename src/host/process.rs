@@ -156,7 +156,16 @@ const MAX_ETXTBSY_RETRIES: usize = 20;
 /// Maximum wait for a killed process to exit.
 const KILL_WAIT: Duration = Duration::from_secs(5);
 /// Runs a program until it exits, times out, or `stop` completes.
-pub async fn run(mut spec: ProcessSpec, stop: impl Future<Output = ()>) -> ProcessOutput {
+pub async fn run(spec: ProcessSpec, stop: impl Future<Output = ()>) -> ProcessOutput {
+    run_with_grace(spec, None, stop).await
+}
+
+/// Like [`run`]. With `grace`, a timeout sends SIGTERM to the group, and SIGKILL that much later.
+pub(crate) async fn run_with_grace(
+    mut spec: ProcessSpec,
+    mut grace: Option<Duration>,
+    stop: impl Future<Output = ()>,
+) -> ProcessOutput {
     let started = Instant::now();
     let program = spec.program.clone();
     let is_launched = launcher::wrap(&mut spec);
@@ -185,13 +194,21 @@ pub async fn run(mut spec: ProcessSpec, stop: impl Future<Output = ()>) -> Proce
         .unwrap_or(Duration::from_secs(60 * 60 * 24 * 365));
     let deadline = tokio::time::sleep_until(started + limit);
     tokio::pin!(deadline, stop);
+    let mut timed_out = None;
     let exit = loop {
         tokio::select! {
-            status = child.wait() => break classify_exit(status),
+            status = child.wait() => break timed_out.unwrap_or_else(|| classify_exit(status)),
             () = out.fill(), if out.is_open() => {}
             () = err.fill(), if err.is_open() => {}
             () = input.feed(), if input.is_open() => {}
-            () = &mut deadline => break kill_and_reap(&program, child, pid, spec.kill, ProcessExit::TimedOut).await,
+            () = &mut deadline => {
+                let Some((grace, pid)) = grace.take().zip(pid) else {
+                    break kill_and_reap(&program, child, pid, spec.kill, ProcessExit::TimedOut).await;
+                };
+                let _ = rustix::process::kill_process_group(pid, Signal::TERM);
+                timed_out = Some(ProcessExit::TimedOut);
+                deadline.as_mut().reset(Instant::now() + grace);
+            }
             () = &mut stop => break kill_and_reap(&program, child, pid, spec.kill, ProcessExit::Stopped).await,
         }
     };

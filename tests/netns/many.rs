@@ -1,4 +1,4 @@
-//! Many addresses or virtual servers on one node: they share processes, but not their failures.
+//! Many addresses, virtual servers or checks on one node: they share processes, but not their failures.
 
 use std::time::Duration;
 
@@ -16,6 +16,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
         "many::virtual_servers_are_monitored_without_processes",
         virtual_servers_are_monitored_without_processes,
+    ),
+    (
+        "many::a_check_runs_only_its_command",
+        a_check_runs_only_its_command,
     ),
 ];
 
@@ -116,4 +120,72 @@ fn virtual_servers_are_monitored_without_processes() {
     await_count(&lab, &cluster, RULES, COUNT);
     cluster.load("property stop-all-resources=true\n").unwrap();
     await_count(&lab, &cluster, "nft list tables", 0);
+}
+
+fn a_check_runs_only_its_command() {
+    let lab = lab_of(1, false);
+    let run = |command: &str| shell(&lab, "host1", command);
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path().display();
+    let set_script = |text: &str| run(&format!("cd {dir}; echo '{text}' > new; mv new script"));
+    set_script(&format!("echo $$ >> {dir}/pids"));
+    let cluster = start(&lab, |n| match n {
+        0 => format!(
+            "check params command=\"sh '{dir}/script'\" fall=2 limit=2 reason_attribute=why"
+        ),
+        1 => format!("check params command=\"cat {dir}/number\" number=true factor=2"),
+        2 => "check params command=\"id -u\" number=true user=nobody".to_owned(),
+        _ => "check params command=true".to_owned(),
+    });
+    let await_value = |name: &str, value: &str| {
+        let is_so = || {
+            cluster
+                .crm("host1", &["node", "status-attr", "host1", "show", name])
+                .is_ok_and(|it| it.contains(&format!("value={value}")))
+        };
+        cluster
+            .wait(&format!("{name}={value}"), 60_000, is_so)
+            .unwrap();
+    };
+    (3..COUNT).for_each(|n| await_value(&format!("check-r{n}"), "1"));
+    await_value("check-r2", "65534");
+    let has_few_processes = || {
+        let pids = run(&format!("cd {dir}; true > pids; sleep 5; cat pids"));
+        let pids: Vec<usize> = pids.lines().map(|it| it.parse().unwrap()).collect();
+        pids.len() > 2 && pids.windows(2).all(|it| it[1] - it[0] < 2 * COUNT)
+    };
+    cluster
+        .wait("one process per check", 60_000, has_few_processes)
+        .unwrap();
+
+    // A lost attribute is restored.
+    cluster
+        .crm(
+            "host1",
+            &["node", "status-attr", "host1", "delete", "check-r0"],
+        )
+        .unwrap();
+    await_value("check-r0", "1");
+
+    for (number, value) in [("21", "42"), ("-03", "-6"), ("text", "0")] {
+        run(&format!("echo {number} > {dir}/number"));
+        await_value("check-r1", value);
+    }
+    for (script, reason) in [
+        ("echo refused; exit 3", "exit status 3: refused"),
+        (
+            "trap \"echo cleanup; exit 0\" TERM; sleep 100 & wait",
+            "killed after 2 s: cleanup",
+        ),
+        (
+            "trap \"\" TERM; echo hung; sleep 100",
+            "killed after 2 s: hung",
+        ),
+    ] {
+        set_script(script);
+        await_value("check-r0", "0");
+        await_value("why", reason);
+        set_script("true");
+        await_value("check-r0", "1");
+    }
 }

@@ -23,7 +23,7 @@ enum Input {
 }
 
 /// Handle to the attribute manager, which exits when all handles are dropped.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Handle {
     inputs: mpsc::Sender<Input>,
 }

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::attributes;
 use crate::clock::{self, Mono};
 use crate::counts;
 use crate::language::secret::{SecretMasker, mask_values};
@@ -28,6 +29,7 @@ use super::types::{
 };
 
 mod agent_metadata;
+mod dispatch;
 mod logging;
 
 pub use agent_metadata::metadata_text;
@@ -116,9 +118,16 @@ pub struct Handle {
     agent_output: Arc<AgentOutputStore>,
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
+    attributes: Arc<OnceLock<attributes::driver::Handle>>,
 }
 
 impl Handle {
+    /// Lets health checks read node attributes without a process.
+    #[doc(hidden)]
+    pub fn connect_attributes(&self, attributes: &attributes::driver::Handle) {
+        self.attributes.get_or_init(|| attributes.clone());
+    }
+
     /// The resources that may run on this node.
     #[doc(hidden)]
     pub fn local_resources(&self) -> &LocalResourceTracker {
@@ -245,9 +254,11 @@ pub fn start_with_agent_registry(
         registry_dir,
         local: Arc::clone(&local),
         steps: Arc::clone(&steps),
+        attributes: Arc::default(),
         guard: config.guard,
         ready: config.ready,
     };
+    let attributes = Arc::clone(&driver.attributes);
     tokio::spawn(driver.run(inbox));
     (
         Handle {
@@ -257,6 +268,7 @@ pub fn start_with_agent_registry(
             agent_output,
             local,
             steps,
+            attributes,
         },
         outbox,
     )
@@ -315,6 +327,7 @@ struct ExecutorDriver {
     registry_dir: PathBuf,
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
+    attributes: Arc<OnceLock<attributes::driver::Handle>>,
     guard: Option<GuardNotifier>,
     ready: Option<PreStartHook>,
 }
@@ -466,6 +479,7 @@ impl ExecutorDriver {
             (self.registry_dir.clone(), Arc::clone(&self.agent_output));
         self.local.add_lease_parameters(&mut call);
         let local = Arc::clone(&self.local);
+        let attributes = self.attributes.get().cloned();
         let observed = local.begin_observation(&call, group.as_ref());
         let ready = self
             .ready
@@ -496,6 +510,7 @@ impl ExecutorDriver {
                         &agent_env,
                         call,
                         &masker,
+                        attributes,
                         run_group,
                         Some(registry_dir),
                         wait_for_stop_request(stop),
@@ -693,7 +708,7 @@ pub async fn run_agent_with_output(
     stop: impl Future<Output = ()>,
 ) -> (Outcome, RunOutput) {
     let masker = SecretMasker::default();
-    run_masked(agent_env, call, &masker, group, registry_dir, stop).await
+    run_masked(agent_env, call, &masker, None, group, registry_dir, stop).await
 }
 
 /// Runs an agent. Secrets are masked in its exit reason, which is stored in the CIB, and its output.
@@ -701,6 +716,7 @@ async fn run_masked(
     agent_env: &AgentEnvironment,
     mut call: Invocation,
     masker: &SecretMasker,
+    attributes: Option<attributes::driver::Handle>,
     group: Option<ControlGroup>,
     registry_dir: Option<PathBuf>,
     stop: impl Future<Output = ()>,
@@ -747,11 +763,7 @@ async fn run_masked(
     };
     spec.group = group;
     spec.register = registry_dir;
-    let mut stop = std::pin::pin!(stop);
-    let output = match systole_host::in_process::run(&spec, &mut stop).await {
-        Some(output) => output,
-        None => process::run(spec, stop).await,
-    };
+    let output = dispatch::run(attributes, spec, stop).await;
     let secrets = agent_output::secret_values(masker, &configured, &call.params);
     log_output(&call, &output, &secrets);
     let mut outcome = if ocf {

@@ -1,0 +1,168 @@
+//! The recurring monitor of `ocf:systole:check`, with the user's command as its only process.
+//!
+//! The agent is a shell script. It runs only if the result changes something, and is then given that result.
+
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::time::Duration;
+
+use crate::ocf;
+use crate::process::{self, CapturedOutput, ProcessExit, ProcessOutput, ProcessSpec};
+
+/// Time from SIGTERM to SIGKILL, as in the agent.
+const GRACE: Duration = Duration::from_secs(1);
+/// The exit status of timeout(1), which the agent expects.
+const TIMED_OUT: i32 = 124;
+
+/// Runs an action of the agent like `process::run`. `read_attribute` returns a local node attribute.
+pub async fn run<F: Future<Output = Option<String>>>(
+    mut spec: ProcessSpec,
+    read_attribute: impl FnOnce(String) -> F,
+    stop: impl Future<Output = ()>,
+) -> ProcessOutput {
+    let mut stop = std::pin::pin!(stop);
+    let Some((check, command)) = Check::parse(&spec).and_then(|it| Some((it, it.command()?)))
+    else {
+        return process::run(spec, stop).await;
+    };
+    let output = process::run_with_grace(command, Some(GRACE), &mut stop).await;
+    let status = match output.how {
+        ProcessExit::Exited(status) => status,
+        ProcessExit::Signaled(signal) => 128 + signal,
+        ProcessExit::TimedOut => TIMED_OUT,
+        ProcessExit::Stopped | ProcessExit::CannotExec(..) => return output,
+    };
+    let stdout = output.stdout.text().replace('\0', "");
+    let line = stdout.lines().next().unwrap_or_default();
+    if let Some(value) = check.settled_value(status, line)
+        && read_attribute(check.attribute()).await == Some(value)
+    {
+        return ProcessOutput {
+            how: ProcessExit::Exited(0),
+            stdout: CapturedOutput::new(spec.output_limit),
+            stderr: CapturedOutput::new(spec.output_limit),
+            run_ms: output.run_ms,
+        };
+    }
+    let elapsed = Duration::from_millis(output.run_ms);
+    spec.timeout = spec.timeout.map(|it| it.saturating_sub(elapsed));
+    let spec = spec
+        .env("SYSTOLE_CHECK_STATUS", status.to_string())
+        .env("SYSTOLE_CHECK_LINE", line);
+    let mut recorded = process::run(spec, stop).await;
+    recorded.run_ms += output.run_ms;
+    recorded
+}
+
+/// The recurring monitor of a started resource.
+#[derive(Clone, Copy)]
+struct Check<'a> {
+    spec: &'a ProcessSpec,
+    instance: &'a str,
+    state_dir: &'a str,
+    is_numeric: bool,
+}
+
+fn variable<'a>(spec: &'a ProcessSpec, name: &str) -> Option<&'a str> {
+    let (_, value) = spec.env.iter().rfind(|(key, _)| key == name)?;
+    value.to_str().filter(|it| !it.is_empty())
+}
+
+impl<'a> Check<'a> {
+    fn parse(spec: &'a ProcessSpec) -> Option<Self> {
+        let number = ocf::parse_bool("number", variable(spec, "OCF_RESKEY_number"));
+        let check = Self {
+            spec,
+            instance: variable(spec, "OCF_RESOURCE_INSTANCE")?,
+            state_dir: variable(spec, "HA_RSCTMP")?,
+            is_numeric: number.ok()? == Some(true),
+        };
+        let is_recurring = spec.args == ["monitor"] && check.param("CRM_meta_interval")? != "0";
+        (is_recurring && std::fs::exists(check.file("state")).ok()?).then_some(check)
+    }
+
+    fn param(self, name: &str) -> Option<&'a str> {
+        variable(self.spec, &format!("OCF_RESKEY_{name}"))
+    }
+
+    fn file(self, extension: &str) -> String {
+        format!(
+            "{}/systole-check-{}.{extension}",
+            self.state_dir, self.instance
+        )
+    }
+
+    fn attribute(self) -> String {
+        let resource = self.instance.split(':').next().unwrap_or_default();
+        self.param("attribute")
+            .map_or_else(|| format!("check-{resource}"), str::to_owned)
+    }
+
+    /// Prepares the user's command. Returns `None` for the rare forms that are left to the agent.
+    fn command(self) -> Option<ProcessSpec> {
+        let text = self.param("command")?;
+        let limit =
+            Duration::try_from_secs_f64(self.param("limit").unwrap_or("10").parse().ok()?).ok()?;
+        let needs_xargs = text.contains(|c: char| c == '\\' || (c.is_whitespace() && c != ' '));
+        let ends_in_time = !limit.is_zero() && limit < self.spec.timeout?.saturating_sub(GRACE);
+        if text.starts_with('<') || needs_xargs || !ends_in_time {
+            return None;
+        }
+        let words = process::split_quoted(text).filter(|it| !it.is_empty())?;
+        // The shell and chroot replace themselves, so `pgrep -f` finds no wrapper.
+        let mut spec = ProcessSpec::new("/bin/sh").timeout(limit).arg("-c");
+        spec = match self.is_numeric {
+            true => spec.arg(r#"exec "$@" 2>/dev/null"#).arg("sh"),
+            false => spec
+                .arg(r#"exec >>"$1" 2>&1; shift; exec "$@""#)
+                .arg("sh")
+                .arg(self.empty_output_file()?),
+        };
+        match self.param("user") {
+            Some(_) if !rustix::process::geteuid().is_root() => return None,
+            None | Some("root") => {}
+            Some(user) => spec.args.extend(
+                ["chroot", &format!("--userspec={user}"), "--skip-chdir", "/"].map(Into::into),
+            ),
+        }
+        spec.args.extend(words.into_iter().map(Into::into));
+        spec.env.clone_from(&self.spec.env);
+        spec.register.clone_from(&self.spec.register);
+        Some(spec)
+    }
+
+    /// Output goes to a file, because a closed pipe would kill a service that the command has restarted.
+    fn empty_output_file(self) -> Option<String> {
+        if self.param("reason_attribute").is_none() {
+            return Some("/dev/null".to_owned());
+        }
+        let (path, mut options) = (self.file("output"), std::fs::File::options());
+        options.write(true).create(true).truncate(true).mode(0o600);
+        options.open(&path).ok().map(|_| path)
+    }
+
+    /// Returns the attribute's value if this result would leave the agent's state as it is.
+    fn settled_value(self, status: i32, line: &str) -> Option<String> {
+        let (result, threshold) = if status == 0 {
+            ("1", "rise")
+        } else {
+            ("0", "fall")
+        };
+        let value = match (self.is_numeric, status) {
+            (false, _) => result.to_owned(),
+            (true, 0) => {
+                let factor = self.param("factor").unwrap_or("1").parse().ok()?;
+                line.trim()
+                    .parse::<i64>()
+                    .ok()?
+                    .checked_mul(factor)?
+                    .to_string()
+            }
+            (true, _) => self.param("first").unwrap_or("0").to_owned(),
+        };
+        let settled = format!(
+            "{value} {result} {}\n",
+            self.param(threshold).unwrap_or("1")
+        );
+        (std::fs::read_to_string(self.file("state")).ok()? == settled).then_some(value)
+    }
+}
