@@ -152,6 +152,8 @@ impl WriterTask {
             let Some((mut batch, command)) = waiting.next_batch(&cib) else {
                 continue;
             };
+            let local = self.executor.local_resources();
+            let command = batch.add_stop_times(command, |rsc| local.stop_time(rsc));
             let origin = cib::Origin {
                 node: self.name.to_string(),
                 client: "executor".into(),

@@ -388,6 +388,7 @@ fn observation(at: Mono, cib: &Cib, with_history: bool) -> Observation {
     let (now, now_ms) = (Mono::now(), clock::wall_ms());
     let convert = |change: AvailabilityChange| RecordedChange {
         node: change.node,
+        is_exact: change.is_exact,
         became_available: change.became_available,
         earliest: now.minus(u64::try_from(now_ms.saturating_sub(change.earliest_ms)).unwrap_or(0)),
     };

@@ -60,6 +60,8 @@ pub(super) struct RecordedChange {
     pub(super) became_available: bool,
     /// The change happened within [`HISTORY_RESOLUTION_MS`] after this time.
     pub(super) earliest: Mono,
+    /// Whether it happened at that very time. Such a stop stays on record after later starts.
+    pub(super) is_exact: bool,
 }
 
 /// An outage that has ended.
@@ -145,18 +147,23 @@ impl QuorumLoss {
             .is_none_or(|until| now.since(until) < REPORTING_MS)
     }
 
-    /// Estimates when a service on these nodes stopped, given that this was noticed only after the
+    /// Estimates when a service stopped, given that this was noticed only after the
     /// loss of quorum.
     fn estimate_stop(
         &self,
-        on: &[String],
+        service: &TrackedService,
         history: &[RecordedChange],
         noticed: Mono,
     ) -> Option<Mono> {
         let stops = history
             .iter()
-            .filter(|it| !it.became_available && on.contains(&it.node));
-        let earliest = stops.map(|it| it.earliest).max()?;
+            .filter(|it| !it.became_available && service.on.contains(&it.node))
+            .filter(|it| !it.is_exact || it.earliest >= service.available_since);
+        let stop = stops.max_by_key(|it| it.earliest)?;
+        let earliest = stop.earliest;
+        if stop.is_exact {
+            return Some(earliest.min(noticed));
+        }
         let latest = earliest.plus(HISTORY_RESOLUTION_MS);
         // Most stops coincide with an event whose time is known precisely.
         let is_near = |at: &Mono| {
@@ -326,7 +333,7 @@ impl TrackedService {
                 ..outage
             };
         };
-        let stop = loss.estimate_stop(&self.on, update.history(), outage.noticed);
+        let stop = loss.estimate_stop(self, update.history(), outage.noticed);
         let since =
             stop.filter(|_| outage.noticed >= loss.first_from && outage.counted_ms == Some(0));
         Interruption {

@@ -167,16 +167,7 @@ fn measure(
 /// Like [`measure`], with two more attempts: a busy machine can delay any one observation, whereas
 /// wrong counting fails every time.
 fn assert_measured(stage: &Stage<'_>, name: &str, cause: &dyn Fn()) {
-    assert_measured_by(stage, name, &|| stage.lab.names(), cause);
-}
-
-fn assert_measured_by(
-    stage: &Stage<'_>,
-    name: &str,
-    observers: &dyn Fn() -> Vec<String>,
-    cause: &dyn Fn(),
-) {
-    let attempt = || measure(stage, name, &observers(), cause);
+    let attempt = || measure(stage, name, &stage.lab.names(), cause);
     attempt()
         .or_else(|_| attempt())
         .or_else(|_| attempt())
@@ -249,9 +240,7 @@ fn quorum_loss_and_crash() {
                 .unwrap();
         };
         fencing("false");
-        // Only the node that ran the service knows when it stopped. The others report more
-        // (docs/metrics.md).
-        assert_measured_by(stage, "quorum loss", &|| vec![stage.active()], &|| {
+        assert_measured(stage, "quorum loss", &|| {
             let (active, hosts) = (stage.active(), lab.names());
             hosts
                 .iter()

@@ -177,6 +177,8 @@ pub struct AvailabilityChange {
     /// The earliest Unix time, in milliseconds, at which the availability can have changed. The CIB
     /// records whole seconds, so the true time is up to one second later.
     pub earliest_ms: i64,
+    /// Whether the time was recorded in milliseconds instead.
+    pub is_exact: bool,
 }
 
 /// Returns, by service id, the changes of availability that the operation history records.
@@ -189,6 +191,19 @@ pub fn recorded_changes(facts: &Facts) -> BTreeMap<String, Vec<AvailabilityChang
         let Some(id) = entry.rsc.and_then(|rsc| ids.get(&rsc)) else {
             continue;
         };
+        let stop_time = entry
+            .recorded
+            .element
+            .get(crate::cib::status::record::STOP_TIME_ATTRIBUTE);
+        if let Some(earliest_ms) = stop_time.and_then(|it| it.parse().ok()) {
+            let changes = found.entry((*id).to_owned()).or_default();
+            changes.push(AvailabilityChange {
+                node: facts.nodes[entry.node].name.to_string(),
+                became_available: false,
+                earliest_ms,
+                is_exact: true,
+            });
+        }
         for op in &entry.recorded.ops {
             let became_available = match op.task {
                 Verb::Start | Verb::Promote if op.rc == Some(0) => true,
@@ -209,6 +224,7 @@ pub fn recorded_changes(facts: &Facts) -> BTreeMap<String, Vec<AvailabilityChang
                 node: facts.nodes[entry.node].name.to_string(),
                 became_available,
                 earliest_ms: began_ms.saturating_add(if became_available { run_ms } else { 0 }),
+                is_exact: false,
             });
         }
     }

@@ -35,6 +35,8 @@ struct State {
     /// The time at which each resource's last start ended, keyed by the last path component of the
     /// resource's cgroup.
     start_ends: BTreeMap<String, Ticks>,
+    /// When the stop or demotion that ended each resource's last run began, as Unix time in milliseconds.
+    stop_times: BTreeMap<RscId, i64>,
     processes: ProcessTable,
     has_changed: bool,
     /// IP addresses held under the short lease, and the file in which the guard process publishes
@@ -84,6 +86,27 @@ impl LocalResourceTracker {
         self.state().short_leases = Some((addresses, file));
     }
 
+    /// Returns when a resource that has not been started again began to stop, as Unix time in milliseconds.
+    pub fn stop_time(&self, rsc: &RscId) -> Option<i64> {
+        self.state().stop_times.get(rsc).copied()
+    }
+
+    fn update_stop_time(&self, call: &Invocation) {
+        let mut state = self.state();
+        match call.task {
+            Verb::Start | Verb::MigrateFrom | Verb::Promote => {
+                state.stop_times.remove(&call.rsc);
+            }
+            Verb::Stop | Verb::Demote if state.may_run.contains(&call.rsc) => {
+                state
+                    .stop_times
+                    .entry(call.rsc.clone())
+                    .or_insert_with(crate::clock::wall_ms);
+            }
+            _ => {}
+        }
+    }
+
     pub(super) fn set_may_run(&self, rsc: &RscId, may_run: bool) {
         let mut state = self.state();
         state.has_changed |= set_membership(&mut state.may_run, rsc, may_run);
@@ -119,6 +142,7 @@ impl LocalResourceTracker {
         call: &Invocation,
         group: Option<&ControlGroup>,
     ) -> CallObservation {
+        self.update_stop_time(call);
         let cgroup = match systemd::is_unit(&call.agent) {
             true => {
                 let unit = format!("{}.service", call.agent.kind.trim_end_matches(".service"));

@@ -10,7 +10,7 @@ use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record::{self, FailCountOffsets};
 use crate::cib::{self, Cib, Command};
 use crate::executor::{Event, Execution, Report};
-use crate::terms::{NodeId, NodeName, TransitionKey};
+use crate::terms::{NodeId, NodeName, RscId, TransitionKey, Verb};
 
 /// The reports in one write.
 #[derive(Debug, Clone)]
@@ -101,6 +101,30 @@ impl ReportBatch {
             commands.insert(0, record::require_incarnation(identity, incarnation));
         }
         Some(Command::transaction(commands))
+    }
+
+    /// Extends the batch's write with the stop times of the probed resources. A stop without quorum is never recorded,
+    /// so other nodes could not tell when the outage began.
+    #[doc(hidden)]
+    pub fn add_stop_times(
+        &self,
+        command: Command,
+        stop_time: impl Fn(&RscId) -> Option<i64>,
+    ) -> Command {
+        let times = self.reports.iter().filter_map(|report| match report {
+            Report::Result(Execution { op, .. })
+                if op.task == Verb::Monitor && op.interval_ms == 0 =>
+            {
+                Some(record::stop_time(
+                    &self.identity,
+                    &op.rsc,
+                    stop_time(&op.rsc)?,
+                ))
+            }
+            _ => None,
+        });
+        let commands = std::iter::once(command).chain(times).collect();
+        Command::transaction(flatten_transactions(commands))
     }
 
     /// Handles a rejected write. The cause may be an exclusive claim of a pending entry, so all
@@ -211,7 +235,7 @@ impl ReportQueue {
 
 /// Whether adding this report to a batch could overwrite a result that is already in the batch.
 /// `with_results` lists the resources that have a result in the batch.
-fn would_hide_result(report: &Report, with_results: &BTreeSet<crate::terms::RscId>) -> bool {
+fn would_hide_result(report: &Report, with_results: &BTreeSet<RscId>) -> bool {
     match report {
         Report::Pending(e) | Report::Result(e) => with_results.contains(&e.op.rsc),
         Report::Cancelled { op, .. } | Report::Withdrawn { op, .. } => {

@@ -50,6 +50,7 @@ impl Script {
             node,
             became_available,
             earliest,
+            is_exact: false,
         });
     }
 
@@ -253,4 +254,21 @@ fn a_move_soon_after_a_loss_of_quorum_is_not_backdated() {
     script.record("h2", true, 155_500);
     script.runs(156_000, "h2");
     assert_eq!(script.ended(), [(155_000, 156_000)]);
+}
+
+#[test]
+fn a_stop_time_that_arrives_with_the_probe_counts_unless_it_belongs_to_an_earlier_run() {
+    for (stop, from) in [(20_400, 20_400), (500, 10_000)] {
+        let mut script = Script::running();
+        script.last_heard.insert("h1".into(), Mono(10_000));
+        script.lose_quorum(20_000);
+        script.tracker.regain_quorum(Mono(30_000));
+        script.is(30_100, Down);
+        script.record("h1", false, stop);
+        script.history[0].is_exact = true;
+        script.is(30_200, Down);
+        script.record("h2", true, 30_000);
+        script.runs(30_500, "h2");
+        assert_eq!(script.ended(), [(from, 30_500)]);
+    }
 }

@@ -144,7 +144,8 @@ fn availability_changes_when_a_start_ends_or_a_stop_begins() {
             [AvailabilityChange {
                 node,
                 became_available,
-                earliest_ms
+                earliest_ms,
+                is_exact: false
             }]
         );
     }

@@ -230,6 +230,21 @@ pub fn merge_history(node: &NodeIdentity, executions: &[Execution]) -> Command {
     Command::transaction(entries.map(|e| entry_command(node, e)).collect())
 }
 
+/// The `lrm_resource` attribute with the beginning of a stop whose entry a probe has replaced, as Unix time in
+/// milliseconds.
+#[doc(hidden)]
+pub const STOP_TIME_ATTRIBUTE: &str = "stop-began-ms";
+
+/// Returns the write that sets [`STOP_TIME_ATTRIBUTE`]. It must follow a result of the resource.
+#[doc(hidden)]
+pub fn stop_time(node: &NodeIdentity, rsc: &RscId, began_ms: i64) -> Command {
+    let entry = Element::new("lrm_resource")
+        .with("id", rsc.as_str())
+        .with(STOP_TIME_ATTRIBUTE, began_ms.to_string());
+    let state = node.element().with_child(lrm_element(node, vec![entry]));
+    Command::modify("status", state).or_create()
+}
+
 /// Returns the write that removes the entry of a cancelled recurring operation.
 pub fn cancelled(
     node: &NodeIdentity,
