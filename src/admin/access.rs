@@ -13,6 +13,7 @@ use std::{
 
 use uuid::Uuid;
 
+use crate::masking::masker_for;
 use crate::{
     cib::{self, Cib, Command},
     clock, decode,
@@ -102,7 +103,7 @@ pub trait Access {
     /// Returns the masker for this cluster's secrets.
     #[doc(hidden)]
     fn secrets(&mut self) -> Result<SecretMasker, Failure> {
-        Ok(SecretMasker::for_cib(self.cib()?.root()))
+        Ok(masker_for(self.cib()?.root()))
     }
 
     /// Computes the difference between the CIB versions `old` and `new`, and applies it as a patch.

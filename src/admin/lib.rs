@@ -12,6 +12,7 @@ use systole_core::{cib, graph, language, policy, simulate, terms, xml};
 use systole_host::{balance, clock, vrrp};
 
 pub mod access;
+mod agent_paths;
 pub mod analysis;
 pub mod api_version;
 pub mod bootstrap;
@@ -22,6 +23,8 @@ pub mod decode;
 pub mod duration;
 pub mod failure;
 pub mod links;
+#[doc(hidden)]
+pub mod masking;
 pub mod ops;
 pub mod out;
 pub mod reports;

@@ -116,4 +116,12 @@ fn secrets_appear_in_no_output() {
     };
     assert!(changes_nothing(&reader, "hidden-c") && changes_nothing(&reader, "wrong"));
     assert!(changes_nothing(&writer, "hidden-c") && !changes_nothing(&writer, "wrong"));
+
+    // A deleted resource has no private names in the history.
+    crm("-w resource stop db");
+    crm("-w resource cleanup db");
+    crm("-w --force configure delete l db");
+    crm("-w resource refresh");
+    let text = curl(&reader, &format!("/api/v1/changes/{newest}"), &[]);
+    assert!(text.contains("pin=") && !text.contains("hidden-"), "{text}");
 }

@@ -56,7 +56,7 @@ const SIBLINGS: [&str; 7] = [
 ];
 
 /// Layers of the crates `admin` and `cli`, lowest first: a file imports its own layer and those below it.
-const CLI: [&str; 33] = [
+const CLI: [&str; 35] = [
     "out",
     "terminal",
     "failure",
@@ -69,6 +69,8 @@ const CLI: [&str; 33] = [
     "api_version",
     "scheduler_inputs",
     "bootstrap",
+    "agent_paths",
+    "masking",
     "access",
     "ops",
     "show",

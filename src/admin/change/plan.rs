@@ -3,13 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::masking::masker_for;
 use crate::{
     access::Access,
     analysis::forecast::{self, ChangeWarning, Forecast, ForecastObject, Interruption},
     cib::{Cib, Version},
     clock,
     failure::Failure,
-    language::SecretMasker,
     ops::cluster::cluster_status,
     policy::Input,
     show::changes::masked_diff,
@@ -134,7 +134,7 @@ impl Plan {
     ) -> Self {
         let (old, new) = (evaluated.old.root(), evaluated.final_cib());
         let part = |root: &Element| root.child("configuration").cloned();
-        let secrets = SecretMasker::for_cib(old);
+        let secrets = masker_for(old);
         let diff = match (part(old), part(new)) {
             (Some(old), Some(new)) if old != new => masked_diff(&secrets, &old, &new),
             _ => String::new(),

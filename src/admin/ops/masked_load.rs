@@ -10,6 +10,7 @@ use super::{
     configuration::ConfigSession,
     load::{LoadInput, LoadMode, load},
 };
+use crate::masking::masker_for;
 use crate::{
     cib::Cib,
     failure::Failure,
@@ -29,7 +30,7 @@ pub(crate) fn load_without_secrets(
     mode: LoadMode,
     live: bool,
 ) -> Result<Vec<String>, Failure> {
-    let secrets = SecretMasker::for_cib(session.base.root());
+    let secrets = masker_for(session.base.root());
     let mut masked = ConfigSession::new(Cib::new(secrets.masked(session.base.root())));
     let mut notes = load(&mut masked, text, mode, live)?;
     let (old, mut new) = (

@@ -27,6 +27,7 @@ use crate::{
     terms::CrmExit,
     xml::{Element, write},
 };
+use systole_admin::masking::masker_for;
 
 use super::{configure_item, plan::simulate_pending, simulate::SimulationOutput, unsupported};
 use load::load;
@@ -85,9 +86,7 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
             let session = shell.session()?;
             let patch =
                 cib::patch::diff(session.base.root(), &session.changed()).without_versions();
-            let text = write::pretty(
-                &SecretMasker::for_cib(session.base.root()).masked(&patch.to_element()),
-            );
+            let text = write::pretty(&masker_for(session.base.root()).masked(&patch.to_element()));
             if patch.changes.is_empty() {
                 shell.print_line("no changes")
             } else {
@@ -445,7 +444,7 @@ fn parse_show_arguments(
         .iter()
         .cloned()
         .partition(|word| word.starts_with("obscure:"));
-    let mut secrets = SecretMasker::for_cib(shell.session()?.base.root());
+    let mut secrets = masker_for(shell.session()?.base.root());
     for word in &obscure {
         secrets
             .add_pattern(&word["obscure:".len()..])

@@ -11,7 +11,7 @@ use crate::{
     clock,
     failure::Failure,
     graph,
-    language::{Document, SecretMasker},
+    language::Document,
     ops::facts::facts_of,
     reports::{explain::load_transition, transitions},
     rpc::Paths,
@@ -21,6 +21,7 @@ use crate::{
     terms::{CrmExit, DateTime},
     xml::Element,
 };
+use systole_admin::masking::masker_for;
 
 /// Runs a `crm history` subcommand.
 pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Failure> {
@@ -47,7 +48,7 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
             }
             let configuration = cib.configuration().cloned();
             let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
-            let masked = SecretMasker::for_cib(cib.root()).masked(&configuration);
+            let masked = masker_for(cib.root()).masked(&configuration);
             shell.print_line(&Document::new(masked).show(|_, _| true))
         }
         HistoryCommand::Diff { from, to } => {
@@ -55,7 +56,7 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
             let empty = Element::new("configuration");
             let old = from.configuration().unwrap_or(&empty);
             let new = to.configuration().unwrap_or(&empty);
-            shell.print_line(&masked_diff(&SecretMasker::for_cib(to.root()), old, new))
+            shell.print_line(&masked_diff(&masker_for(to.root()), old, new))
         }
         HistoryCommand::Peinputs { inputs } => files(shell, &inputs),
         HistoryCommand::Resource { ids } => history::print_matching_actions(shell, &ids),

@@ -19,6 +19,7 @@ use crate::{
     terms::CrmExit,
     xml::{Element, Limits, write},
 };
+use systole_admin::masking::masker_for;
 
 /// crmsh's name for the live CIB.
 const LIVE_CIB_NAME: &str = "live";
@@ -212,11 +213,7 @@ pub(crate) fn diff(shell: &mut Shell, xml: bool) -> Result<(), Failure> {
     if xml && old != new {
         return super::cib::print_patch(shell, old.clone(), new.clone());
     }
-    shell.print_line(&masked_diff(
-        &crate::language::SecretMasker::for_cib(live.root()),
-        old,
-        new,
-    ))
+    shell.print_line(&masked_diff(&masker_for(live.root()), old, new))
 }
 
 fn read(file: &Path) -> Result<Cib, Failure> {

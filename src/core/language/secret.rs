@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use glob::{MatchOptions, Pattern};
 use regex::Regex;
 
+use crate::terms::AgentName;
 use crate::xml::Element;
 
 /// The text printed instead of a secret.
@@ -20,10 +21,22 @@ static SECRET_NAME_REGEX: LazyLock<Option<Regex>> =
     LazyLock::new(|| Regex::new(&format!("(?i){SECRET_NAME_PATTERN}")).ok());
 
 /// Selects the values to mask: those with a secret name, and those matching additional patterns.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct SecretMasker {
     patterns: Vec<Pattern>,
     private_names: BTreeSet<String>,
+    /// The agents whose private names are included.
+    agents: BTreeSet<AgentName>,
+    /// Returns the private names of another agent.
+    lookup: Option<fn(&AgentName) -> Vec<String>>,
+}
+
+fn agent_of(resource: &Element) -> Option<AgentName> {
+    Some(AgentName::new(
+        resource.get("class")?,
+        resource.get("provider"),
+        resource.get("type")?,
+    ))
 }
 
 /// Values shorter than this are not masked in free text, where they would match by chance.
@@ -46,13 +59,51 @@ impl SecretMasker {
         Self::with_private_names(names)
     }
 
+    /// Like `for_cib`, and looks up the agents that the history does not describe, such as those of new, stopped
+    /// and deleted resources.
+    #[doc(hidden)]
+    pub fn with_metadata(cib: &Element, lookup: fn(&AgentName) -> Vec<String>) -> Self {
+        let history = cib
+            .child("status")
+            .into_iter()
+            .flat_map(Element::descendants);
+        let has_metadata = |op: &Element| {
+            op.get("op-secure-params")
+                .or(op.get("op-force-restart"))
+                .is_some()
+        };
+        let described = history.filter(|it| it.children().any(has_metadata));
+        let masker = Self {
+            agents: described.filter_map(agent_of).collect(),
+            lookup: Some(lookup),
+            ..Self::for_cib(cib)
+        };
+        masker.with_agents_of(cib.child("configuration").unwrap_or(cib))
+    }
+
+    fn with_agents_of(mut self, element: &Element) -> Self {
+        let Some(lookup) = self.lookup else {
+            return self;
+        };
+        let has_parameters =
+            |it: &&Element| it.is("template") || it.child("instance_attributes").is_some();
+        let all = std::iter::once(element).chain(element.descendants());
+        for agent in all.filter(has_parameters).filter_map(agent_of) {
+            if !self.agents.contains(&agent) {
+                self.private_names.extend(lookup(&agent));
+                self.agents.insert(agent);
+            }
+        }
+        self
+    }
+
     /// Returns a masker that also covers these names.
     #[doc(hidden)]
     pub fn with_private_names<'n>(names: impl IntoIterator<Item = &'n str>) -> Self {
         let names: BTreeSet<&str> = names.into_iter().collect();
         Self {
-            patterns: Vec::new(),
             private_names: names.into_iter().map(str::to_owned).collect(),
+            ..Self::default()
         }
     }
 
@@ -99,7 +150,7 @@ impl SecretMasker {
     /// not masked.
     pub fn masked(&self, element: &Element) -> Element {
         let mut masked = element.clone();
-        self.mask(&mut masked);
+        self.clone().with_agents_of(element).mask(&mut masked);
         masked
     }
 

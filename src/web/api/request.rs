@@ -20,6 +20,7 @@ use crate::terms::CrmExit;
 use crate::xml::Element;
 use systole_admin::access::Access;
 use systole_admin::failure::Failure;
+use systole_admin::masking::masker_for;
 
 /// An API request with its context.
 pub(super) struct ApiRequest {
@@ -134,7 +135,7 @@ impl Access for SnapshotAccess {
     }
 
     fn secrets(&mut self) -> Result<SecretMasker, Failure> {
-        Ok(SecretMasker::for_cib(self.unrestricted_cib.root()))
+        Ok(masker_for(self.unrestricted_cib.root()))
     }
 
     fn deciding(&mut self) -> Result<Cib, Failure> {

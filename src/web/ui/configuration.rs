@@ -29,6 +29,7 @@ use crate::xml::Element;
 use systole_admin::analysis::dashboard::DashboardHealth;
 use systole_admin::change::{ChangeRequest, CommitRejection, Plan, config_version, plan};
 use systole_admin::failure::Failure;
+use systole_admin::masking::masker_for;
 use systole_admin::ops::config_history::{
     HistoryEntry, configuration_after, fetch_entries, fetch_entry,
 };
@@ -180,7 +181,7 @@ pub(super) fn hidden_commit_fields(form: &FormFields) -> Markup {
 }
 
 fn configuration_text(cib: &Cib) -> String {
-    let secrets = crate::language::SecretMasker::for_cib(cib.root());
+    let secrets = masker_for(cib.root());
     cib.configuration()
         .map(|it| masked_text(&secrets, it))
         .unwrap_or_default()

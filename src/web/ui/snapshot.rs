@@ -18,6 +18,7 @@ use systole_admin::access::Access;
 use systole_admin::analysis::dashboard::ClusterDashboard;
 use systole_admin::analysis::forecast::DrillResult;
 use systole_admin::failure::Failure;
+use systole_admin::masking::masker_for;
 
 /// Timeout for further requests to the daemon.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -102,7 +103,7 @@ impl PageContext {
 
     /// Returns the masker for this cluster's secrets.
     pub(super) fn secrets(&self) -> SecretMasker {
-        SecretMasker::for_cib(self.cib().root())
+        masker_for(self.cib().root())
     }
 
     /// Returns this node's name.

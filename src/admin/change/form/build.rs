@@ -8,13 +8,13 @@ use super::{
     primitive::PrimitiveFields,
     target::{FormTarget, ObjectKind},
 };
+use crate::masking::masker_for;
 use crate::{
     cib::{
         Cib,
         config::options::{Audience, ClusterOption, Kind, OPTIONS},
     },
     failure::Failure,
-    language::SecretMasker,
     ops::{agents::AgentDescription, facts::facts_of, object::is_resource},
     out::escape_controls,
     show::resource_options::PRIMITIVE,
@@ -173,7 +173,7 @@ impl ObjectForm {
         }
         let mut fields = builder.fields;
         // The agent may be missing on this node, but other nodes record its private parameters.
-        let secrets = SecretMasker::for_cib(cib.root());
+        let secrets = masker_for(cib.root());
         for field in &mut fields {
             if let Slot::Pair(PairSet::Parameter, name) = &field.slot
                 && secrets.is_secret(name)

@@ -13,7 +13,6 @@ use super::route::ObjectRoute;
 use super::{agents, list};
 use crate::cib::Cib;
 use crate::i18n::Locale;
-use crate::language::SecretMasker;
 use crate::ui::components::{StatusStyle, crm_message, percent_encode, render_icon, tile};
 use crate::ui::forms::{FormFields, PageResponse};
 use crate::ui::layout::PageContent;
@@ -23,6 +22,7 @@ use crate::xml::Element;
 use systole_admin::change::ChangeRequest;
 use systole_admin::change::form::{FormTarget, ObjectForm, ObjectKind, Slot, find_object};
 use systole_admin::failure::Failure;
+use systole_admin::masking::masker_for;
 use systole_admin::show::changes::masked_text_about;
 
 /// Keeps the digests by which forms detect a changed secret from revealing that secret.
@@ -238,7 +238,7 @@ fn explain_input(renderer: &FieldRenderer<'_>, path: &str) -> Markup {
 
 /// Renders the object and those that refer to it in crm shell syntax.
 fn render_definition(locale: Locale, cib: &Cib, id: &str, note: Option<&str>) -> Markup {
-    let (secrets, configuration) = (SecretMasker::for_cib(cib.root()), cib.configuration());
+    let (secrets, configuration) = (masker_for(cib.root()), cib.configuration());
     let text = configuration.map(|all| masked_text_about(&secrets, all, &[id]));
     let body = html! {
         pre { (text.unwrap_or_default()) }
