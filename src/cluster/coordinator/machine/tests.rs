@@ -258,7 +258,7 @@ fn synapse(id: u32, kind: ActionKind, task: &str, node: u32, inputs: &[u32]) -> 
                 id: "vip".into(),
                 long_id: None,
                 class: "ocf".into(),
-                provider: Some("systole".into()),
+                provider: Some("heartbeat".into()),
                 kind: "IPaddr2".into(),
             }
             .into(),
