@@ -176,7 +176,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let (fencer, fencer_out) =
         fencer::driver::start_with_term(fencer_config(&paths, &config), Arc::clone(&highest_term));
     let (attributes, attributes_out) = crate::attributes::driver::start(me, name.clone());
-    executor.connect_attributes(&attributes);
+    let reader = attributes.clone();
+    executor.set_attribute_reader(move |name| reader.clone().local_value(name));
     let alerts = crate::alerts::driver::start(alert_config(&paths, &config));
     let settings = coordinator::Settings {
         me,

@@ -23,7 +23,7 @@ enum Input {
 }
 
 /// Handle to the attribute manager, which exits when all handles are dropped.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Handle {
     inputs: mpsc::Sender<Input>,
 }
@@ -41,6 +41,20 @@ impl Handle {
         }
         // A closed channel means that the daemon is shutting down.
         let _ = self.inputs.send(Input::Event(event)).await;
+    }
+
+    /// Returns the value of an attribute of the local node.
+    #[doc(hidden)]
+    pub async fn local_value(self, name: String) -> Option<String> {
+        let query = Request::Query {
+            name,
+            node: None,
+            all: false,
+        };
+        match self.request(query).await? {
+            AttributeResponse::Values(mut values) => values.pop().map(|(_, value)| value),
+            _ => None,
+        }
     }
 
     /// Submits a client request. Returns `None` if the daemon is shutting down.

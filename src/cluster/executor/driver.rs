@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::attributes;
 use crate::clock::{self, Mono};
 use crate::counts;
 use crate::language::secret::{SecretMasker, mask_values};
@@ -34,6 +33,7 @@ mod logging;
 
 pub use agent_metadata::metadata_text;
 use agent_metadata::read_metadata;
+use dispatch::AttributeReader;
 use logging::{log_failure, log_output, log_success, record_result_metrics};
 
 /// Executor configuration.
@@ -118,14 +118,18 @@ pub struct Handle {
     agent_output: Arc<AgentOutputStore>,
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
-    attributes: Arc<OnceLock<attributes::driver::Handle>>,
+    attributes: Arc<OnceLock<AttributeReader>>,
 }
 
 impl Handle {
     /// Lets health checks read node attributes without a process.
     #[doc(hidden)]
-    pub fn connect_attributes(&self, attributes: &attributes::driver::Handle) {
-        self.attributes.get_or_init(|| attributes.clone());
+    pub fn set_attribute_reader<F>(&self, read: impl Fn(String) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Option<String>> + Send + 'static,
+    {
+        self.attributes
+            .get_or_init(|| AttributeReader(Arc::new(move |name| Box::pin(read(name)))));
     }
 
     /// The resources that may run on this node.
@@ -327,7 +331,7 @@ struct ExecutorDriver {
     registry_dir: PathBuf,
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
-    attributes: Arc<OnceLock<attributes::driver::Handle>>,
+    attributes: Arc<OnceLock<AttributeReader>>,
     guard: Option<GuardNotifier>,
     ready: Option<PreStartHook>,
 }
@@ -716,7 +720,7 @@ async fn run_masked(
     agent_env: &AgentEnvironment,
     mut call: Invocation,
     masker: &SecretMasker,
-    attributes: Option<attributes::driver::Handle>,
+    attributes: Option<AttributeReader>,
     group: Option<ControlGroup>,
     registry_dir: Option<PathBuf>,
     stop: impl Future<Output = ()>,

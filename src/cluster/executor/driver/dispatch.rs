@@ -1,21 +1,34 @@
 //! Chooses whether an action runs inside the daemon or as a process.
 
 use std::path::Path;
+use std::pin::Pin;
+use std::sync::Arc;
 
 use systole_host::in_process;
 
-use crate::attributes::{AttributeResponse, Request, driver::Handle};
 use crate::process::{self, ProcessOutput, ProcessSpec};
 
+type PendingValue = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
+
+/// Reads a transient attribute of the local node.
+#[derive(Clone)]
+pub(super) struct AttributeReader(pub(super) Arc<dyn Fn(String) -> PendingValue + Send + Sync>);
+
+impl std::fmt::Debug for AttributeReader {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AttributeReader")
+    }
+}
+
 pub(super) async fn run(
-    attributes: Option<Handle>,
+    attributes: Option<AttributeReader>,
     spec: ProcessSpec,
     stop: impl Future<Output = ()>,
 ) -> ProcessOutput {
     if let Some(attributes) = attributes
         && is_bundled_check(&spec.program)
     {
-        let read = |name| read_attribute(attributes, name);
+        let read = |name| attributes.0(name);
         return Box::pin(in_process::check::run(spec, read, stop)).await;
     }
     let mut stop = std::pin::pin!(stop);
@@ -30,16 +43,4 @@ fn is_bundled_check(program: &Path) -> bool {
     program.ends_with("systole/check")
         && std::fs::read_to_string(program)
             .is_ok_and(|text| crate::agents::OCF.contains(&("check", &text)))
-}
-
-async fn read_attribute(attributes: Handle, name: String) -> Option<String> {
-    let query = Request::Query {
-        name,
-        node: None,
-        all: false,
-    };
-    match attributes.request(query).await? {
-        AttributeResponse::Values(mut values) => values.pop().map(|(_, value)| value),
-        _ => None,
-    }
 }
