@@ -55,8 +55,6 @@ impl InputArchiver {
         std::thread::Builder::new()
             .name("inputs".into())
             .spawn(move || {
-                // This work coincides with the transition, and must not delay it. Linux renices one thread.
-                let _ = rustix::process::nice(10);
                 let mut last_logged = None;
                 while let Ok(scheduler_run) = receiver.recv() {
                     let number = scheduler_run.transition;
