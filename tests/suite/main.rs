@@ -17,6 +17,7 @@ mod crm_live;
 mod crm_operate;
 mod doc_links;
 mod examples;
+mod explain_questions;
 mod fencing_live;
 mod first_use;
 mod force_quorum;

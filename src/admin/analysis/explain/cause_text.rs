@@ -118,12 +118,41 @@ pub(super) fn describe_contribution(
                 values.join(", ")
             )
         }
+        (cause @ Cause::Capacity { what, .. }, Some(node)) => {
+            describe_cause(outcome, cause) + &capacity_users_suffix(outcome, what, node)
+        }
         (cause, _) => describe_cause(outcome, cause),
     };
     if found.rsc != rsc && !matches!(found.cause, Cause::Meta { .. }) {
         text.push_str(&format!(" (of {})", id(outcome, found.rsc)));
     }
     text
+}
+
+/// Names the resources that take a node's capacity, if any.
+fn capacity_users_suffix(outcome: &Outcome, what: &str, node: NodeIdx) -> String {
+    const MAX_NAMES: usize = 3;
+    let uses = |rsc: RscIdx| {
+        outcome.facts.rscs[rsc]
+            .utilization
+            .get(what)
+            .is_some_and(|it| it != "0")
+    };
+    let users = outcome
+        .placed
+        .iter()
+        .filter(|(rsc, on)| *on == Some(node) && uses(*rsc));
+    let mut names: Vec<&str> = users
+        .map(|(rsc, _)| id(outcome, *rsc))
+        .take(MAX_NAMES + 1)
+        .collect();
+    if let Some(last) = names.get_mut(MAX_NAMES) {
+        *last = "others";
+    }
+    match names.is_empty() {
+        true => String::new(),
+        false => format!(" beside {}", join_with_and(&names)),
+    }
 }
 
 /// Returns the node attributes that a rule in crm syntax tests, except built-in ones.
@@ -229,8 +258,16 @@ pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
             if let Some(reason) = exit_reason(outcome, *rsc, *on, task, *interval_ms) {
                 result.push_str(&format!(", {reason}"));
             }
+            let handling = match on_fail.to_string().as_str() {
+                // A probe's failure that only excludes the node; no setting applies.
+                "masked" => String::new(),
+                "block" if *task == Verb::Stop && !outcome.facts.options.fencing_enabled => {
+                    " (on-fail=block, the default for a stop while fencing is off)".to_owned()
+                }
+                other => format!(" (on-fail={other})"),
+            };
             format!(
-                "{task}{interval} of {} failed on {}: {result} (on-fail={on_fail})",
+                "{task}{interval} of {} failed on {}: {result}{handling}",
                 id(rsc),
                 node(on)
             )
