@@ -125,9 +125,12 @@ fn virtual_servers_are_monitored_without_processes() {
 fn a_check_runs_only_its_command() {
     let lab = lab_of(1, false);
     let run = |command: &str| shell(&lab, "host1", command);
-    let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path().display();
-    let set_script = |text: &str| run(&format!("cd {dir}; echo '{text}' > new; mv new script"));
+    let dir = lab.dir().display().to_string();
+    let set_script = |text: &str| {
+        run(&format!(
+            "set -e; cd {dir}; echo '{text}' > new; mv new script"
+        ))
+    };
     set_script(&format!("echo $$ >> {dir}/pids"));
     let cluster = start(&lab, |n| match n {
         0 => format!(
@@ -150,7 +153,7 @@ fn a_check_runs_only_its_command() {
     (3..COUNT).for_each(|n| await_value(&format!("check-r{n}"), "1"));
     await_value("check-r2", "65534");
     let has_few_processes = || {
-        let pids = run(&format!("cd {dir}; true > pids; sleep 5; cat pids"));
+        let pids = run(&format!("set -e; cd {dir}; true > pids; sleep 5; cat pids"));
         let pids: Vec<usize> = pids.lines().map(|it| it.parse().unwrap()).collect();
         pids.len() > 2 && pids.windows(2).all(|it| it[1] - it[0] < 2 * COUNT)
     };

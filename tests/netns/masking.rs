@@ -123,5 +123,5 @@ fn secrets_appear_in_no_output() {
     crm("-w --force configure delete l db");
     crm("-w resource refresh");
     let text = curl(&reader, &format!("/api/v1/changes/{newest}"), &[]);
-    assert!(text.contains("pin=") && !text.contains("hidden-"), "{text}");
+    assert!(text.contains("-pin") && !text.contains("hidden-"), "{text}");
 }
