@@ -33,7 +33,7 @@ use worker::{StateNotification, WorkerHandle};
 
 use super::check;
 use super::config::CheckKind;
-use super::dataplane::{DataPlane, DataPlaneChoice, DataPlaneError, SyncDaemon};
+use super::dataplane::{DataPlane, DataPlaneChoice, SyncDaemon};
 use super::machine::{CheckId, Effect, Event, Machine, PersistedState};
 use super::param::{self, BalancerParams};
 use super::protocol::{Action, HEARTBEAT, Reply, Request};
@@ -443,27 +443,25 @@ impl BalancerProcess {
     }
 
     async fn plane(&mut self, choice: DataPlaneChoice) -> Result<Arc<DataPlane>, OcfError> {
-        // Reuse the nftables data plane if it is already known. Closing a second netlink socket
-        // may stall the main loop, which all virtual servers share.
-        if let Some(nftables) = self.planes.get("nftables") {
-            let is_chosen = match choice {
-                DataPlaneChoice::Nftables => true,
-                DataPlaneChoice::Ipvs => false,
-                DataPlaneChoice::Auto => matches!(
-                    DataPlane::find(DataPlaneChoice::Ipvs).await,
-                    Err(DataPlaneError::Missing(_))
-                ),
-            };
-            if is_chosen {
-                return Ok(Arc::clone(nftables));
-            }
+        // Detect each data plane only once: waiting for the kernel stalls the main loop, which all
+        // virtual servers share.
+        let key = match choice {
+            DataPlaneChoice::Nftables => "nftables",
+            DataPlaneChoice::Ipvs => "ipvs",
+            DataPlaneChoice::Auto if self.planes.contains_key("ipvs") => "ipvs",
+            DataPlaneChoice::Auto => "auto",
+        };
+        if let Some(plane) = self.planes.get(key) {
+            return Ok(Arc::clone(plane));
         }
         let found = DataPlane::find(choice).await?;
-        Ok(Arc::clone(
+        let plane = Arc::clone(
             self.planes
                 .entry(found.name())
                 .or_insert_with(|| Arc::new(found)),
-        ))
+        );
+        self.planes.insert(key, Arc::clone(&plane));
+        Ok(plane)
     }
 
     fn step(&mut self, event: Event) {

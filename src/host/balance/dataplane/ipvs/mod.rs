@@ -42,6 +42,8 @@ const MAX_APPLY_ATTEMPTS: u32 = 3;
 pub(super) struct Ipvs {
     /// Generic netlink family ID.
     family: u16,
+    /// Set once the sysctls have been considered.
+    prepared: tokio::sync::OnceCell<()>,
 }
 
 impl Ipvs {
@@ -60,23 +62,25 @@ impl Ipvs {
         };
         let mut response = response.iter().flat_map(|reply| &reply.payload.nlas);
         Ok(response.find_map(|nla| match nla {
-            GenlCtrlAttrs::FamilyId(family) => Some(Self { family: *family }),
+            GenlCtrlAttrs::FamilyId(family) => Some(Self {
+                family: *family,
+                prepared: Default::default(),
+            }),
             _ => None,
         }))
     }
 
     pub(super) async fn apply(&self, table: &Table) -> Result<bool, DataPlaneError> {
         let socket = open()?;
+        self.prepared
+            .get_or_try_init(|| self.prepare(&socket))
+            .await?;
         self.set_timeouts(&socket, table.timeouts).await?;
         let desired = diff::desired_services(table);
         let mut changed = false;
         let mut last_error = None;
         for _ in 0..MAX_APPLY_ATTEMPTS {
-            let services = self.services(&socket).await?;
-            if services.is_empty() {
-                set_sysctls();
-            }
-            let current = self.current_state(&socket, &desired, services).await?;
+            let current = self.current_state(&socket, &desired).await?;
             let steps = diff::diff_services(&desired, &current);
             if steps.is_empty() {
                 return Ok(changed);
@@ -121,18 +125,16 @@ impl Ipvs {
     pub(super) async fn is_applied(&self, table: &Table) -> Result<bool, DataPlaneError> {
         let socket = open()?;
         let desired = diff::desired_services(table);
-        let services = self.services(&socket).await?;
-        let current = self.current_state(&socket, &desired, services).await?;
+        let current = self.current_state(&socket, &desired).await?;
         Ok(diff::diff_services(&desired, &current).is_empty())
     }
 
     pub(super) async fn connections(&self, table: &Table) -> Result<Vec<u32>, DataPlaneError> {
         let socket = open()?;
         let mut counts = vec![0u32; table.servers.len()];
-        let services = self.services(&socket).await?;
         for frontend in &table.fronts {
             let desired = diff::to_ipvs_service(table, *frontend);
-            if !services.iter().any(|s| diff::is_same_service(s, &desired)) {
+            if self.service(&socket, &desired).await?.is_none() {
                 continue;
             }
             for (dest, active) in self.dests(&socket, &desired).await? {
@@ -210,17 +212,31 @@ impl Ipvs {
         }
     }
 
-    async fn services(
+    async fn prepare(
         &self,
         socket: &NetlinkSocket<GenlMessage<Message>>,
-    ) -> Result<Vec<Service>, DataPlaneError> {
+    ) -> Result<(), DataPlaneError> {
         let request = self.message(Message::new(Command::GetService, None, None));
         let response = socket.dump(request).await;
         let response = response.map_err(|e| kernel_error("list the IPVS virtual servers", &e))?;
-        Ok(response
-            .iter()
-            .filter_map(|m| m.payload.service())
-            .collect())
+        if response.iter().all(|it| it.payload.service().is_none()) {
+            set_sysctls();
+        }
+        Ok(())
+    }
+
+    /// Reads one service. Listing all would make the monitors' cost quadratic.
+    async fn service(
+        &self,
+        socket: &NetlinkSocket<GenlMessage<Message>>,
+        wanted: &Service,
+    ) -> Result<Option<Service>, DataPlaneError> {
+        let request = self.message(Message::new(Command::GetService, Some(wanted), None));
+        match socket.query(request).await {
+            Ok(response) => Ok(response.iter().find_map(|it| it.payload.service())),
+            Err(e) if e.raw_os_error() == Some(Errno::ESRCH as i32) => Ok(None),
+            Err(e) => Err(kernel_error("read an IPVS virtual server", &e)),
+        }
     }
 
     /// Returns the current kernel state of the wanted services.
@@ -228,14 +244,10 @@ impl Ipvs {
         &self,
         socket: &NetlinkSocket<GenlMessage<Message>>,
         desired: &[ServiceWithDests],
-        services: Vec<Service>,
     ) -> Result<Vec<ServiceWithDests>, DataPlaneError> {
         let mut current = Vec::new();
-        for service in services {
-            if desired
-                .iter()
-                .any(|w| diff::is_same_service(&w.service, &service))
-            {
+        for wanted in desired {
+            if let Some(service) = self.service(socket, &wanted.service).await? {
                 let dests = self.dests(socket, &service).await?;
                 let dests = dests.into_iter().map(|(dest, _)| dest).collect();
                 current.push(ServiceWithDests { service, dests });
