@@ -15,9 +15,9 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::net::lease::RENEW_MS;
 use crate::ocf::{self, Env};
@@ -27,6 +27,10 @@ use crate::{balance, vip, vrrp};
 
 /// Capacity of the queue of actions. Callers wait when it is full.
 const QUEUE_CAPACITY: usize = 1024;
+
+/// Virtual servers share one process, so on a slow node a whole batch would exceed the timeout of
+/// one action. The timeout therefore begins when the action has one of these permits.
+static BALANCER_PERMITS: Semaphore = Semaphore::const_new(32);
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 static JOBS: LazyLock<mpsc::Sender<Job>> = LazyLock::new(start_thread);
@@ -101,20 +105,28 @@ pub async fn run(spec: &ProcessSpec, stop: impl Future<Output = ()>) -> Option<P
         response,
     };
     let result = async {
-        JOBS.send(job).await.ok()?;
-        responded.await.ok()
+        let _permit = match kind {
+            InProcessKind::VirtualServer => BALANCER_PERMITS.acquire().await.ok(),
+            _ => None,
+        };
+        let action = async {
+            JOBS.send(job).await.ok()?;
+            responded.await.ok()
+        };
+        timeout(spec.timeout?, action).await.transpose()
     };
     let stdout = CapturedOutput::new(spec.output_limit);
     let mut stderr = stdout.clone();
     let how = tokio::select! {
         biased;
         () = stop => ProcessExit::Stopped,
-        result = result => {
-            let (status, messages) = result?;
-            stderr.push(messages.as_bytes());
-            ProcessExit::Exited(status.into())
-        }
-        () = sleep(spec.timeout?) => ProcessExit::TimedOut,
+        result = result => match result? {
+            Ok((status, messages)) => {
+                stderr.push(messages.as_bytes());
+                ProcessExit::Exited(status.into())
+            }
+            Err(_) => ProcessExit::TimedOut,
+        },
     };
     Some(ProcessOutput {
         how,
