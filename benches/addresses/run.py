@@ -52,7 +52,7 @@ def prepare(args: Namespace, hosts: list[Host]) -> None:
 def deploy(args: Namespace, hosts: list[Host], count: int, more: str = "") -> None:
     """Runs or imports a keepalived.conf with one instance and 0.1 s adverts. The first host is preferred."""
     first, *others = (f"{address(n)}/16\n" for n in range(count))
-    for host, priority in zip(hosts, (150, 100), strict=True):
+    for host, priority in zip(hosts, (150, 100), strict=False):
         (host.directory / f"{host.name}.conf").write_text(
             f"vrrp_instance VI {{\nversion 3\ninterface eth1\nvirtual_router_id 51\npriority {priority}\n"
             f"advert_int 0.1\nvirtual_ipaddress {{\n{first}}}\n"
@@ -75,6 +75,11 @@ def inject(fault: str, host: Host) -> None:
     else:
         for pid in host.processes("systole daemon" if fault == "freeze" else DAEMONS):
             os.kill(pid, signal.SIGSTOP if fault == "freeze" else signal.SIGKILL)
+
+
+def start_load(args: Namespace, host: Host) -> None:
+    """Starts --busy processes per core."""
+    host.run("".join("setsid sh -c 'while :; do :; done' & " for _ in range(args.busy * (os.cpu_count() or 1))))
 
 
 def summary(seconds: list[float]) -> str:
@@ -140,28 +145,35 @@ def failover(args: Namespace, hosts: list[Host]) -> str:
 
 
 def servers(args: Namespace, hosts: list[Host]) -> str:
-    """Time until --count virtual servers with five real servers each answer. keepalived needs IPVS."""
+    """Time until --count virtual servers with five real servers each answer the last host.
+
+    keepalived needs IPVS. net.ipv4.neigh.default.gc_thresh3 should exceed the real servers of all directors.
+    """
 
     def serve(listener: socket.socket) -> None:
         while True:
             listener.accept()[0].close()
 
-    prepare(args, hosts)
-    # The last host is the client, and this process is every real server.
-    ip("address add 10.70.0.254/16 dev br0\nroute add local 10.70.128.0/17 dev lo\nroute add 10.71.0.3 via 10.70.0.1")
+    *directors, client = hosts
+    prepare(args, directors)
+    # This process is every real server.
+    ip("address add 10.70.0.254/16 dev br0\nroute add local 10.70.128.0/17 dev lo")
+    ip(f"route add 10.71.0.{client.number} via 10.70.0.1")
     threading.Thread(target=serve, args=(socket.create_server(("", 80), backlog=4096),), daemon=True).start()
     hosts[0].run("sysctl -q net.ipv4.ip_forward=1")
     text = ""
     for n in range(args.count):
-        text += f"virtual_server {address(0)} {1000 + n} {{\ndelay_loop 2\nlb_algo rr\nlb_kind NAT\nprotocol TCP\n"
+        text += f"virtual_server {address(0)} {1000 + n} {{\ndelay_loop 6\nlb_algo rr\nlb_kind NAT\nprotocol TCP\n"
         for real in range(5 * n, 5 * n + 5):
             text += f"real_server 10.70.{128 + real // 250}.{1 + real % 250} 80 {{\nTCP_CHECK {{\n}}\n}}\n"
         text += "}\n"
+    start_load(args, client)
     began = time.monotonic()
-    deploy(args, hosts[:2], 1, text)
+    deploy(args, directors[:2], 1, text)
     imported = time.monotonic() - began
     script = f"for p in $(seq 1000 {999 + args.count}); do : < /dev/tcp/{address(0)}/$p || exit; done; echo served"
-    wait("all ports", lambda: hosts[2].run(f"timeout 3 bash -c '{script}'", check=False) == "served\n", 200, 0.2)
+    wait("the address", lambda: address(0) in Path(f"/proc/{hosts[0].pid}/net/fib_trie").read_text(), 200)
+    wait("all ports", lambda: client.run(f"timeout 20 bash -c '{script}'", check=False) == "served\n", 200, 0.2)
     return f"serving after {time.monotonic() - began:.1f} s, of which {imported:.1f} s to load the file"
 
 
@@ -188,7 +200,7 @@ def hold(args: Namespace, hosts: list[Host]) -> str:
     for host in hosts if args.loss else []:
         rule = f"iifname eth0 numgen random mod 100 < {args.loss} drop"
         host.run(f"nft 'add table ip loss {{ chain c {{ type filter hook input priority 0; {rule}; }}; }}'")
-    hosts[0].run("".join("setsid sh -c 'while :; do :; done' & " for _ in range(args.busy * (os.cpu_count() or 1))))
+    start_load(args, hosts[0])
     client.reset()
     before = [it.usage(EVERYTHING)[0] for it in hosts]
     time.sleep(args.seconds)
@@ -209,7 +221,7 @@ def main() -> int:
     parser.add_argument("--victim", choices=["leader", "follower"], help="fail this role, with one plain IPaddr2")
     parser.add_argument("--device", action="store_true", help="use a 3 s fence device and requires=quorum")
     parser.add_argument("--profile", help="timing profile")
-    parser.add_argument("--lease", type=int, default=250, help="address-lease in ms; 0 leaves it to the import or the default")
+    parser.add_argument("--lease", type=int, default=250, help="address-lease in ms; 0 sets none")
     parser.add_argument("--busy", type=int, default=0, help="busy processes per core")
     parser.add_argument("--loss", type=int, default=0, help="packet loss between nodes, in percent")
     for name, default in {"count": 1, "nodes": 3, "rounds": 5, "seconds": 30}.items():
