@@ -209,7 +209,10 @@ fn damaged_tables_are_restored() {
                 .unwrap();
             await_covered(stage, true);
         }
-        // Operators save their rule set this way.
+        // Operators save their rule set this way. No renewal may exceed the timers' timeout.
+        let saved = shell(stage.lab, "host2", "nft list ruleset");
+        let mut timers = saved.lines().filter(|it| it.contains(" expires "));
+        assert!(timers.all(|it| it.contains("timeout 10s ")), "{saved}");
         shell(
             stage.lab,
             "host2",

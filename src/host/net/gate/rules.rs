@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! set open { type mark; flags dynamic, timeout; }     has the key 0 while the timer runs
-//! chain renew { meta mark STEP update @open { meta mark & 0 timeout TIME } drop; ...; drop }
+//! chain renew { meta mark STEP add @open { ... } update @open { meta mark & 0 timeout TIME } drop; ...; drop }
 //! chain prerouting { ip daddr @ipv4 meta mark & 0 != @open drop; ... }
 //! chain output { oif lo meta mark & 0xffffff00 == MARK goto renew; ip saddr @ipv4 ... drop; ... }
 //! ```
@@ -166,7 +166,18 @@ pub(super) fn install(
 ) -> Vec<Change> {
     let renewal = |(mark, ms): (u32, u64)| {
         let is_step = [meta(MetaKey::Mark), equals(&mark.to_ne_bytes())];
-        [is_step, masked_mark(0), [restart_timer(ms), discard()]].concat()
+        // An element keeps its first timeout, and a saved rule set fails to load if an update has
+        // exceeded it. `add` leaves a running timer alone.
+        let create = set_timer(libc::NFT_DYNSET_OP_ADD, super::MAX_OPEN_MS);
+        let restart = set_timer(libc::NFT_DYNSET_OP_UPDATE, ms);
+        [
+            &is_step[..],
+            &masked_mark(0),
+            &[create],
+            &masked_mark(0),
+            &[restart, discard()],
+        ]
+        .concat()
     };
     let renew: Vec<_> = (mark..)
         .zip(timeouts_ms)
@@ -265,15 +276,12 @@ fn drop_if_closed(set: Set, offset: u32) -> Vec<Expressions> {
     .concat()
 }
 
-fn restart_timer(ms: u64) -> Expressions {
+fn set_timer(operation: i32, ms: u64) -> Expressions {
     Expressions::Other {
         expression_type: "dynset".into(),
         attributes: vec![
             DefaultNla::new(DYNSET_NAME, format!("{}\0", OPEN.name).into()),
-            DefaultNla::new(
-                DYNSET_OPERATION,
-                libc::NFT_DYNSET_OP_UPDATE.to_be_bytes().into(),
-            ),
+            DefaultNla::new(DYNSET_OPERATION, operation.to_be_bytes().into()),
             DefaultNla::new(
                 DYNSET_KEY_REGISTER,
                 u32::from(REGISTER).to_be_bytes().into(),
