@@ -106,6 +106,18 @@ fn scripts_are_told_what_changed() {
         "{output}"
     );
     assert_eq!(node.ok(&apply), "unchanged\n");
+    // The history recognizes regrouped resources only once the cluster has raised its level.
+    let began = Instant::now();
+    loop {
+        let status = node.ok("crm cluster status --json");
+        let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
+        let level = &status["more"]["level"];
+        if level["now"].is_u64() && level["now"] == level["ours"] {
+            break;
+        }
+        assert!(began.elapsed() < Duration::from_secs(60), "{level}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
     node.ok("crm configure group g a b");
     let log = node.ok("crm cib log");
     assert!(log.contains("~a") && !log.contains("-a"), "{log}");
