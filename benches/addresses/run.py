@@ -23,8 +23,9 @@ from pathlib import Path
 from client import Client
 from hosts import Host, await_online, configure, create_hosts, form_cluster, ip, wait
 
-DAEMONS = "systole (daemon|guard)"
-EVERYTHING = "^[^ ]*(systole|keepalived) "
+# The guard runs under the name of the binary's file, which may be any.
+DAEMONS = "^[^ ]* (daemon|guard)( |$)"
+EVERYTHING = f"^[^ ]*(systole|keepalived) |{DAEMONS}"
 # Takes 3 s to confirm, and never reports a node as off beforehand.
 FENCE_HOOK = '#!/bin/sh\ncase "$*" in *off*|*reboot*) echo "$*" >> "$0.calls"; sleep 3 ;; esac\n'
 
