@@ -194,8 +194,9 @@ impl ResourceStopper<'_> {
     }
 
     async fn run_agent(&self, task: &StopTask, verb: Verb, timeout_ms: u64) -> bool {
-        self.run_agent_until(task, verb, timeout_ms, std::future::pending())
-            .await
+        // A native agent's own timeout does not include its wait for other actions.
+        let end = tokio::time::sleep(Duration::from_millis(timeout_ms));
+        self.run_agent_until(task, verb, timeout_ms, end).await
     }
 
     async fn run_agent_until(
