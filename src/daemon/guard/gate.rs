@@ -6,10 +6,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, TryRecvError};
-use std::time::Duration;
+use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
 
 use super::watch::GateTarget;
 use crate::clock::Mono;
@@ -18,16 +15,26 @@ use systole_host::net::gate::{GateControl, GateTables, GateTimer, MAX_OPEN_MS};
 
 /// Interval between checks whether the worker has finished.
 const JOB_POLL_MS: u64 = 1;
-/// Interval between checks for damage that a renewal does not reveal.
-const VERIFY_INTERVAL: Duration = Duration::from_millis(500);
+/// Minimum interval between checks for changes by other programs. While the gate is closed, the
+/// guard wakes up for them.
+const VERIFY_INTERVAL_MS: u64 = 20;
+/// A renewal that took longer than this has set the timer too late.
+const MAX_RENEWAL_MS: u64 = 2;
+/// How long the kernel's timer may run after the end of a renewal.
+const TIMER_SLACK_MS: u64 = 20;
 /// Delay before the tables are installed again after a transaction has failed.
 const RETRY_DELAY_MS: u64 = 10_000;
 
-/// A change of the tables.
+/// A task of the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Job {
-    Install,
+    Install(BTreeSet<IpAddr>),
     Cover(BTreeSet<IpAddr>),
+    /// Fails if another program has changed the tables.
+    Verify {
+        addresses: BTreeSet<IpAddr>,
+        is_closed: bool,
+    },
     Remove,
 }
 
@@ -44,6 +51,11 @@ struct GateProgress {
     is_idle: bool,
     /// When this guard's last renewal ends.
     renewed_until: Mono,
+    /// When the gate closes or has closed, if it covers an address.
+    closes_at: Option<Mono>,
+    /// The rule set's generation at the last verification, and the time of that.
+    verified: (Option<u32>, Mono),
+    is_damaged: bool,
 }
 
 impl GateProgress {
@@ -52,17 +64,44 @@ impl GateProgress {
         // Addresses that no longer depend on the lease may stay in the tables for a moment.
         let bound = target.filter(|it| !it.addresses.is_empty());
         let open_ms = bound.map_or(MAX_OPEN_MS, |it| it.open_until.since(now));
+        self.closes_at = bound.map(|it| it.open_until);
         // An earlier renewal may outlast the lease, and is then cut short.
-        let before = std::mem::replace(&mut self.renewed_until, now.plus(open_ms));
-        (open_ms > 0 || before > now).then_some(open_ms)
+        let is_due = open_ms > 0 || self.renewed_until > now;
+        is_due.then(|| {
+            self.renewed_until = now.plus(open_ms);
+            open_ms
+        })
+    }
+
+    /// Returns a verification if the rule set has changed since the last one.
+    fn next_verification(
+        &mut self,
+        now: Mono,
+        generation: impl FnOnce() -> Option<u32>,
+    ) -> Option<Job> {
+        let is_due = self.running.is_none() && now.since(self.verified.1) >= VERIFY_INTERVAL_MS;
+        // It is unknown whether the timer should run while the gate is closing.
+        let is_closed = self.renewed_until.plus(TIMER_SLACK_MS) < now;
+        let is_settled = is_closed || self.renewed_until > now;
+        let addresses = self.covered.as_ref().filter(|_| is_due && is_settled)?;
+        let (before, _) = std::mem::replace(&mut self.verified, (generation(), now));
+        self.running = (before != self.verified.0).then(|| Job::Verify {
+            addresses: addresses.clone(),
+            is_closed,
+        });
+        self.running.clone()
     }
 
     fn finish_job(&mut self, now: Mono, has_succeeded: bool) {
+        let verification = self.running.take_if(|it| matches!(it, Job::Verify { .. }));
+        self.is_damaged = verification.is_some() && !has_succeeded;
+        if verification.is_some() {
+            return;
+        }
         self.retry_at = (!has_succeeded).then(|| now.plus(RETRY_DELAY_MS));
         self.covered = match self.running.take().filter(|_| has_succeeded) {
-            Some(Job::Install) => Some(BTreeSet::new()),
-            Some(Job::Cover(addresses)) => Some(addresses),
-            Some(Job::Remove) | None => None,
+            Some(Job::Install(addresses) | Job::Cover(addresses)) => Some(addresses),
+            _ => None,
         };
         self.is_ready &= has_succeeded;
     }
@@ -78,7 +117,14 @@ impl GateProgress {
                 self.is_ready = false;
                 exists.then_some(Job::Remove)
             }
-            Some(_) if !exists || self.retry_at.is_some() => Some(Job::Install),
+            Some(target) if !exists || self.is_damaged || self.retry_at.is_some() => {
+                // New tables are closed, so addresses that may answer are added after a renewal.
+                let silent = target
+                    .addresses
+                    .values()
+                    .filter(|_| target.open_until <= now);
+                Some(Job::Install(silent.copied().collect()))
+            }
             Some(target) => {
                 let addresses = || target.addresses.values().copied().collect();
                 let is_current = self.covered.as_ref() == Some(&addresses());
@@ -105,8 +151,6 @@ pub(super) struct Gate {
     timer: GateTimer,
     jobs: Sender<Job>,
     results: Receiver<bool>,
-    /// Set by the worker until its next job.
-    is_damaged: Arc<AtomicBool>,
     progress: GateProgress,
 }
 
@@ -118,17 +162,15 @@ impl Gate {
         let tables = GateTables::new(stable_hash(data.as_os_str().as_bytes().iter().copied()));
         let timer = GateTimer::open(tables).ok()?;
         let ((jobs, inbox), (outbox, results)) = (mpsc::channel(), mpsc::channel());
-        let (control, is_damaged) = (GateControl::open(tables).ok()?, Arc::default());
-        let damage = Arc::clone(&is_damaged);
+        let control = GateControl::open(tables).ok()?;
         let worker = std::thread::Builder::new().name("gate".into());
         worker
-            .spawn(move || run_jobs(control, &inbox, &outbox, &damage))
+            .spawn(move || run_jobs(control, &inbox, &outbox))
             .ok()?;
         Some(Self {
             timer,
             jobs,
             results,
-            is_damaged,
             progress: GateProgress::default(),
         })
     }
@@ -144,18 +186,33 @@ impl Gate {
             Err(TryRecvError::Disconnected) => self.progress.finish_job(Mono::now(), false),
             Err(TryRecvError::Empty) => {}
         }
-        let now = Mono::now();
-        let open_ms = self.progress.next_renewal_ms(now, target);
-        let exists = self.timer.renew(open_ms)
-            && !(target.is_some() && self.is_damaged.load(Ordering::Relaxed));
-        if let Some(job) = self.progress.next_job(now, exists, target) {
+        let (exists, now) = (self.renew(target), Mono::now());
+        let job = self.progress.next_job(now, exists, target);
+        let generation = || self.timer.generation();
+        if let Some(job) = job.or_else(|| self.progress.next_verification(now, generation)) {
             let _ = self.jobs.send(job);
         }
     }
 
+    /// Sets the kernel's timer, and corrects it if this thread was interrupted meanwhile. Returns
+    /// whether the tables exist.
+    fn renew(&mut self, target: Option<&GateTarget>) -> bool {
+        let began = Mono::now();
+        let open_ms = self.progress.next_renewal_ms(began, target);
+        let (exists, now) = (self.timer.renew(open_ms), Mono::now());
+        if let Some(open_ms) = open_ms.filter(|_| now.since(began) > MAX_RENEWAL_MS) {
+            self.progress.renewed_until = now.plus(open_ms);
+            self.timer.renew(self.progress.next_renewal_ms(now, target));
+        }
+        exists
+    }
+
     /// Returns when to call [`Self::update`] if no message arrives.
     pub(super) fn next_wake(&self, now: Mono) -> Option<Mono> {
-        (self.progress.running.as_ref()).map(|_| now.plus(JOB_POLL_MS))
+        match self.progress.running {
+            Some(_) => Some(now.plus(JOB_POLL_MS)),
+            None => Some(self.progress.closes_at?.max(now.plus(VERIFY_INTERVAL_MS))),
+        }
     }
 
     pub(super) fn status(&self) -> GateStatus {
@@ -175,33 +232,27 @@ impl Gate {
     }
 }
 
-fn run_jobs(
-    mut control: GateControl,
-    jobs: &Receiver<Job>,
-    results: &Sender<bool>,
-    is_damaged: &AtomicBool,
-) {
-    let (mut last_error, mut is_installed) = (None, false);
-    loop {
-        let job = match jobs.recv_timeout(if is_installed {
-            VERIFY_INTERVAL
-        } else {
-            Duration::MAX
-        }) {
-            Ok(job) => job,
-            Err(RecvTimeoutError::Timeout) => {
-                is_damaged.store(control.is_damaged().unwrap_or(false), Ordering::Relaxed);
-                continue;
-            }
-            Err(RecvTimeoutError::Disconnected) => return,
-        };
+fn run_jobs(mut control: GateControl, jobs: &Receiver<Job>, results: &Sender<bool>) {
+    let mut last_error = None;
+    for job in jobs {
         let result = match &job {
-            Job::Install => control.install(),
+            Job::Install(addresses) => control.install(addresses),
             Job::Cover(addresses) => control.cover(addresses),
             Job::Remove => control.remove(),
+            Job::Verify {
+                addresses,
+                is_closed,
+            } => {
+                let is_damaged = control.is_damaged(addresses, *is_closed).unwrap_or(false);
+                let _ = results.send(!is_damaged);
+                if is_damaged {
+                    tracing::warn!(
+                        "another program has changed the address gate's tables: restoring them"
+                    );
+                }
+                continue;
+            }
         };
-        is_installed = result.is_ok() && job != Job::Remove;
-        is_damaged.store(false, Ordering::Relaxed);
         let error = result.err().map(|e| e.to_string());
         if let Some(e) = error.as_ref().filter(|_| error != last_error) {
             tracing::warn!(
@@ -246,7 +297,16 @@ mod tests {
         assert_eq!(kept, std::slice::from_ref(&cover));
         assert!(progress.is_ready);
         let restored = converge(&mut progress, false, &target());
-        assert_eq!(restored, [Job::Install, cover]);
+        assert_eq!(
+            restored,
+            [Job::Install(target().addresses.into_values().collect())]
+        );
+        let open = GateTarget {
+            open_until: Mono(30_000),
+            ..target()
+        };
+        let restored = converge(&mut progress, false, &open);
+        assert_eq!(restored, [Job::Install(BTreeSet::new()), cover]);
     }
 
     #[test]
@@ -257,7 +317,10 @@ mod tests {
         progress.finish_job(Mono(0), false);
         assert!(!progress.is_ready);
         assert_eq!(progress.next_job(Mono(1), true, Some(&target())), None);
-        assert_eq!(converge(&mut progress, true, &target())[0], Job::Install);
+        assert!(matches!(
+            converge(&mut progress, true, &target())[0],
+            Job::Install(_)
+        ));
         assert!(progress.is_ready);
         let incomplete = GateTarget {
             is_complete: false,

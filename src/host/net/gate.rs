@@ -12,8 +12,10 @@ use std::os::fd::AsRawFd as _;
 use nix::sys::socket::{LinkAddr, MsgFlags, sendto};
 use socket2::{Domain, SockRef, Socket, Type};
 
+use self::contents::Contents;
 use super::nf_tables::NfTables;
 
+mod contents;
 mod rules;
 
 /// The longest time for which one renewal opens the gate.
@@ -32,7 +34,7 @@ const ARP_FRAME: [u8; 42] = {
 
 /// Returns the timeouts that a renewal can select, in ascending order. A rule's timeout is fixed,
 /// so there is one rule for each.
-fn timeouts_ms() -> impl Iterator<Item = u64> {
+fn timeouts_ms() -> impl Iterator<Item = u64> + Clone {
     let next = |ms: &u64| Some(ms + (ms / 16).max(MIN_OPEN_MS)).filter(|ms| *ms <= MAX_OPEN_MS);
     std::iter::successors(Some(MIN_OPEN_MS), next)
 }
@@ -70,8 +72,8 @@ impl GateTables {
 pub struct GateControl {
     tables: GateTables,
     netlink: NfTables,
-    /// The generation of the rule set in which the tables were last found complete.
-    verified: Option<u32>,
+    /// The digest of the tables when they were first found complete.
+    digest: Option<u64>,
 }
 
 impl GateControl {
@@ -80,7 +82,7 @@ impl GateControl {
         Ok(Self {
             tables,
             netlink: NfTables::open()?,
-            verified: None,
+            digest: None,
         })
     }
 
@@ -89,13 +91,13 @@ impl GateControl {
         self.netlink.commit(rules::remove(&self.tables.name()))
     }
 
-    /// Replaces the tables with a closed gate that covers no address.
-    pub fn install(&mut self) -> io::Result<()> {
-        self.netlink.commit(rules::install(
-            &self.tables.name(),
-            self.tables.mark,
-            timeouts_ms(),
-        ))
+    /// Replaces the tables with a closed gate that covers these addresses.
+    pub fn install(&mut self, addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
+        let name = self.tables.name();
+        let mut changes = rules::install(&name, self.tables.mark, timeouts_ms());
+        changes.extend(rules::cover(&name, addresses));
+        self.digest = None;
+        self.netlink.commit(changes)
     }
 
     /// Makes the gate cover exactly these addresses. The timer keeps running.
@@ -104,20 +106,28 @@ impl GateControl {
             .commit(rules::cover(&self.tables.name(), addresses))
     }
 
-    /// Whether another program has added rules to the tables or deleted some.
-    pub fn is_damaged(&mut self) -> io::Result<bool> {
-        let generation = self.netlink.generation()?;
-        if self.verified == Some(generation) {
+    /// Whether another program has changed the tables, which should cover `addresses`. With
+    /// `is_closed`, no timer should run. A concurrent transaction makes the result `false`.
+    pub fn is_damaged(
+        &mut self,
+        addresses: &BTreeSet<IpAddr>,
+        is_closed: bool,
+    ) -> io::Result<bool> {
+        let (generation, name) = (self.netlink.generation()?, self.tables.name());
+        let found = match Contents::read(&mut self.netlink, &name) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(true),
+            found => found?,
+        };
+        if self.netlink.generation()? != generation {
             return Ok(false);
         }
-        let name = self.tables.name();
-        let changes = rules::install(&name, self.tables.mark, timeouts_ms());
-        if self.netlink.count_rules(&name)? == rules::count(&changes) {
-            self.verified = Some(generation);
-            return Ok(false);
+        let installed = || rules::count(&rules::install(&name, self.tables.mark, timeouts_ms()));
+        if self.digest.is_none() && found.rule_count == installed() {
+            self.digest = Some(found.digest);
         }
-        // A concurrent transaction makes the dump unreliable.
-        Ok(self.netlink.generation()? == generation)
+        Ok(self.digest != Some(found.digest)
+            || !found.covers(addresses)
+            || found.timers.iter().any(|expires| is_closed || !expires))
     }
 }
 
@@ -128,6 +138,7 @@ pub struct GateTimer {
     ip: UdpSocket,
     arp: Socket,
     loopback: LinkAddr,
+    netlink: NfTables,
 }
 
 impl GateTimer {
@@ -151,7 +162,13 @@ impl GateTimer {
             ip,
             arp,
             loopback,
+            netlink: NfTables::open()?,
         })
+    }
+
+    /// Returns a number that every change of the rule set changes, except for a renewal.
+    pub fn generation(&mut self) -> Option<u32> {
+        self.netlink.generation().ok()
     }
 
     /// Keeps the gate open for at most `open_ms` from now, but for no less than 10 ms. `None` leaves

@@ -11,8 +11,8 @@ use netlink_packet_core::{
     NetlinkPayload,
 };
 use netlink_packet_netfilter::nftables::{
-    GenAttribute, GenMessage, NfTablesMessage, RuleAttribute, RuleMessage, TableAttribute,
-    TableMessage,
+    GenAttribute, GenMessage, ListAttribute, NfTablesMessage, SetElementAttribute, SetElementList,
+    SetElementMessage, TableAttribute, TableMessage,
 };
 use netlink_packet_netfilter::none::ControlMessage;
 use netlink_packet_netfilter::{
@@ -29,8 +29,26 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 const MAX_RESPONSE_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 16;
 
-/// One change within a transaction.
-pub(crate) type Change = (Family, NfTablesMessage);
+/// One change within a transaction. It is encoded at once, because the guard's allocator would keep
+/// the memory of hundreds of message trees.
+#[derive(Debug, Clone)]
+pub(crate) struct Change {
+    bytes: Vec<u8>,
+    pub(crate) adds_rule: bool,
+}
+
+impl Change {
+    pub(crate) fn new(family: Family, message: NfTablesMessage) -> Self {
+        let flags = match message {
+            NfTablesMessage::DeleteTable(_) | NfTablesMessage::DeleteSetElement(_) => 0,
+            _ => NLM_F_CREATE | NLM_F_APPEND,
+        };
+        Self {
+            adds_rule: matches!(message, NfTablesMessage::NewRule(_)),
+            bytes: encode(family, message, flags),
+        }
+    }
+}
 
 /// A netlink socket for nftables, for one caller at a time.
 #[derive(Debug)]
@@ -49,16 +67,10 @@ impl NfTables {
 
     /// Applies all changes or none.
     pub(crate) fn commit(&mut self, changes: Vec<Change>) -> io::Result<()> {
-        use NfTablesMessage::{DeleteSetElement, DeleteTable};
-        let mut batch = encode(Family::Unspec, ControlMessage::BatchBegin, 0);
-        for (family, change) in changes {
-            let flags = match change {
-                DeleteTable(_) | DeleteSetElement(_) => 0,
-                _ => NLM_F_CREATE | NLM_F_APPEND,
-            };
-            batch.extend(encode(family, change, flags));
-        }
-        batch.extend(encode(Family::Unspec, ControlMessage::BatchEnd, 0));
+        let mut messages = vec![encode(Family::Unspec, ControlMessage::BatchBegin, 0)];
+        messages.extend(changes.into_iter().map(|it| it.bytes));
+        messages.push(encode(Family::Unspec, ControlMessage::BatchEnd, 0));
+        let batch = messages.concat();
         // A transaction is one datagram. In a user namespace, the default size has to do.
         let _ = setsockopt(&self.0, sockopt::SndBufForce, &batch.len());
         self.exchange(&batch).map(drop)
@@ -70,10 +82,7 @@ impl NfTables {
             attributes: Vec::new(),
         });
         let response = self.exchange(&encode(Family::Unspec, request, 0))?.concat();
-        let response =
-            NetlinkMessage::<NetfilterMessage>::deserialize(&response).map_err(io::Error::other)?;
-        if let NetlinkPayload::InnerMessage(message) = response.payload
-            && let NetfilterMessageInner::NfTables(NfTablesMessage::NewGen(message)) = message.inner
+        if let NfTablesMessage::NewGen(message) = decode(&response)?
             && let Some(GenAttribute::Id(id)) = message.attributes.first()
         {
             return Ok(*id);
@@ -93,19 +102,48 @@ impl NfTables {
             .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
     }
 
-    /// Counts the rules in the `inet` and `arp` tables of this name.
-    pub(crate) fn count_rules(&mut self, table: &str) -> io::Result<usize> {
-        let attributes = vec![RuleAttribute::Table(table.to_owned())];
-        let request = NfTablesMessage::GetRule(RuleMessage { attributes });
-        let mut count = |family| {
-            Ok(self
-                .exchange(&encode(family, request.clone(), NLM_F_DUMP))?
-                .len())
+    /// Runs a query. Returns the objects without the headers, which differ between responses.
+    pub(crate) fn query(
+        &mut self,
+        family: Family,
+        request: NfTablesMessage,
+    ) -> io::Result<Vec<Vec<u8>>> {
+        let flags = match request {
+            NfTablesMessage::GetTable(_) => 0,
+            _ => NLM_F_DUMP,
         };
-        [Family::Inet, Family::ARP]
-            .map(&mut count)
-            .into_iter()
-            .sum()
+        let messages = self.exchange(&encode(family, request, flags))?;
+        let body = |message: Vec<u8>| message.into_iter().skip(HEADER_BYTES + 4).collect();
+        Ok(messages.into_iter().map(body).collect())
+    }
+
+    /// Returns the elements of a set.
+    pub(crate) fn elements(
+        &mut self,
+        family: Family,
+        table: &str,
+        set: &str,
+    ) -> io::Result<Vec<Vec<SetElementAttribute>>> {
+        let attributes = vec![
+            SetElementList::Table(table.into()),
+            SetElementList::Set(set.into()),
+        ];
+        let request = NfTablesMessage::GetSetElement(SetElementMessage { attributes });
+        let mut elements = Vec::new();
+        for bytes in self.exchange(&encode(family, request, NLM_F_DUMP))? {
+            let NfTablesMessage::NewSetElement(message) = decode(&bytes)? else {
+                continue;
+            };
+            for attribute in message.attributes {
+                if let SetElementList::Elements(list) = attribute {
+                    elements.extend(list.into_iter().filter_map(|it| match it {
+                        ListAttribute::Element(element) => Some(element),
+                        _ => None,
+                    }));
+                }
+            }
+        }
+        Ok(elements)
     }
 
     /// Returns the messages of the response, or its first error.
@@ -139,6 +177,19 @@ impl NfTables {
             }
         }
     }
+}
+
+fn decode(bytes: &[u8]) -> io::Result<NfTablesMessage> {
+    let response =
+        NetlinkMessage::<NetfilterMessage>::deserialize(bytes).map_err(io::Error::other)?;
+    if let NetlinkPayload::InnerMessage(message) = response.payload
+        && let NetfilterMessageInner::NfTables(message) = message.inner
+    {
+        return Ok(message);
+    }
+    Err(io::Error::other(
+        "the kernel's response is not about nftables",
+    ))
 }
 
 fn encode(family: Family, message: impl Into<NetfilterMessageInner>, flags: u16) -> Vec<u8> {

@@ -37,24 +37,24 @@ const DYNSET_KEY_REGISTER: u16 = 4;
 const DYNSET_TIMEOUT: u16 = 6;
 
 #[derive(Clone, Copy, PartialEq)]
-struct Set {
-    name: &'static str,
+pub(super) struct Set {
+    pub(super) name: &'static str,
     /// The number by which `nft` knows the key's type.
     key_type: u32,
     key_bytes: u32,
 }
 
-const OPEN: Set = Set {
+pub(super) const OPEN: Set = Set {
     name: "open",
     key_type: 19,
     key_bytes: 4,
 };
-const IPV4: Set = Set {
+pub(super) const IPV4: Set = Set {
     name: "ipv4",
     key_type: 7,
     key_bytes: 4,
 };
-const IPV6: Set = Set {
+pub(super) const IPV6: Set = Set {
     name: "ipv6",
     key_type: 8,
     key_bytes: 16,
@@ -77,7 +77,7 @@ impl<'a> Table<'a> {
     }
 
     fn push(&mut self, message: NfTablesMessage) {
-        self.changes.push((self.family, message));
+        self.changes.push(Change::new(self.family, message));
     }
 
     fn message(&self) -> TableMessage {
@@ -101,7 +101,12 @@ impl<'a> Table<'a> {
         self.push(NfTablesMessage::NewSet(SetMessage { attributes }));
     }
 
-    fn add_chain(&mut self, name: &str, hook: Option<i32>, rules: &[Vec<Expressions>]) {
+    fn add_chain(
+        &mut self,
+        name: &str,
+        hook: Option<i32>,
+        rules: impl IntoIterator<Item = Vec<Expressions>>,
+    ) {
         let mut attributes = vec![
             ChainAttribute::Table(self.name.into()),
             ChainAttribute::Name(name.into()),
@@ -119,7 +124,7 @@ impl<'a> Table<'a> {
             let attributes = vec![
                 RuleAttribute::Table(self.name.into()),
                 RuleAttribute::Chain(name.into()),
-                RuleAttribute::Expressions(rule.iter().cloned().map(Into::into).collect()),
+                RuleAttribute::Expressions(rule.into_iter().map(Into::into).collect()),
             ];
             self.push(NfTablesMessage::NewRule(RuleMessage { attributes }));
         }
@@ -154,7 +159,7 @@ impl<'a> Table<'a> {
 pub(super) fn remove(name: &str) -> Vec<Change> {
     let steps = [NfTablesMessage::NewTable, NfTablesMessage::DeleteTable];
     Table::both(name)
-        .map(|table| steps.map(|step| (table.family, step(table.message()))))
+        .map(|table| steps.map(|step| Change::new(table.family, step(table.message()))))
         .concat()
 }
 
@@ -162,7 +167,7 @@ pub(super) fn remove(name: &str) -> Vec<Change> {
 pub(super) fn install(
     name: &str,
     mark: u32,
-    timeouts_ms: impl Iterator<Item = u64>,
+    timeouts_ms: impl Iterator<Item = u64> + Clone,
 ) -> Vec<Change> {
     let renewal = |(mark, ms): (u32, u64)| {
         let is_step = [meta(MetaKey::Mark), equals(&mark.to_ne_bytes())];
@@ -179,11 +184,10 @@ pub(super) fn install(
         ]
         .concat()
     };
-    let renew: Vec<_> = (mark..)
+    let renew = (mark..)
         .zip(timeouts_ms)
         .map(renewal)
-        .chain([vec![discard()]])
-        .collect();
+        .chain([vec![discard()]]);
     let goto_renew = |interface| {
         let goto = verdict(vec![
             VerdictAttribute::Code(Verdict::Goto),
@@ -202,7 +206,7 @@ pub(super) fn install(
         table.push(NfTablesMessage::NewTable(table.message()));
         table.add_set(OPEN);
         table.add_set(IPV4);
-        table.add_chain("renew", None, &renew);
+        table.add_chain("renew", None, renew.clone());
     }
     inet.add_set(IPV6);
     let drop_ip = |set, offset| {
@@ -221,7 +225,7 @@ pub(super) fn install(
     inet.add_chain(
         "prerouting",
         Some(libc::NF_INET_PRE_ROUTING),
-        &by_destination,
+        by_destination,
     );
     // Neighbour advertisements have the advertised address as their source.
     let by_source = [
@@ -229,11 +233,14 @@ pub(super) fn install(
         drop_ip(IPV4, 12),
         drop_ip(IPV6, 8),
     ];
-    inet.add_chain("output", Some(libc::NF_INET_LOCAL_OUT), &by_source);
-    arp.add_chain("input", Some(libc::NF_ARP_IN), &[goto_renew(MetaKey::Iif)]);
+    inet.add_chain("output", Some(libc::NF_INET_LOCAL_OUT), by_source);
+    arp.add_chain("input", Some(libc::NF_ARP_IN), [goto_renew(MetaKey::Iif)]);
     let by_sender = [drop_if_closed(IPV4, 14)];
-    arp.add_chain("output", Some(libc::NF_ARP_OUT), &by_sender);
-    [remove(name), inet.changes, arp.changes].concat()
+    arp.add_chain("output", Some(libc::NF_ARP_OUT), by_sender);
+    [remove(name), inet.changes, arp.changes]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Replaces the covered addresses.
@@ -247,10 +254,7 @@ pub(super) fn cover(name: &str, addresses: &BTreeSet<IpAddr>) -> Vec<Change> {
 
 /// Counts the rules that the changes add.
 pub(super) fn count(changes: &[Change]) -> usize {
-    changes
-        .iter()
-        .filter(|(_, it)| matches!(it, NfTablesMessage::NewRule(_)))
-        .count()
+    changes.iter().filter(|it| it.adds_rule).count()
 }
 
 /// Drops a packet whose network header has a covered address at `offset`, unless the timer runs.

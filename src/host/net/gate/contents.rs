@@ -1,0 +1,78 @@
+//! Reads the gate's tables back from the kernel, to detect changes by other programs.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::io;
+use std::net::IpAddr;
+
+use netlink_packet_netfilter::NetfilterProtoFamily as Family;
+use netlink_packet_netfilter::nftables::{
+    DataAttribute, NfTablesMessage, RuleAttribute, RuleMessage, SetElementAttribute,
+    TableAttribute, TableMessage,
+};
+
+use super::rules::{IPV4, IPV6, OPEN};
+use crate::net::nf_tables::NfTables;
+
+/// What the `inet` and `arp` tables contain.
+#[derive(Debug, Default)]
+pub(super) struct Contents {
+    pub(super) rule_count: usize,
+    /// A hash of the tables' flags, handles and rules.
+    pub(super) digest: u64,
+    /// For each running timer, whether it expires.
+    pub(super) timers: Vec<bool>,
+    inet_addresses: BTreeSet<IpAddr>,
+    arp_addresses: BTreeSet<IpAddr>,
+}
+
+impl Contents {
+    /// Fails with `NotFound` if a table or a set is missing.
+    pub(super) fn read(netlink: &mut NfTables, name: &str) -> io::Result<Self> {
+        let (mut contents, mut hasher) = (Self::default(), DefaultHasher::new());
+        for (family, sets, addresses) in [
+            (
+                Family::Inet,
+                &[IPV4, IPV6][..],
+                &mut contents.inet_addresses,
+            ),
+            (Family::ARP, &[IPV4], &mut contents.arp_addresses),
+        ] {
+            let attributes = vec![TableAttribute::Name(name.into())];
+            let table = netlink.query(
+                family,
+                NfTablesMessage::GetTable(TableMessage { attributes }),
+            )?;
+            let attributes = vec![RuleAttribute::Table(name.into())];
+            let rules =
+                netlink.query(family, NfTablesMessage::GetRule(RuleMessage { attributes }))?;
+            contents.rule_count += rules.len();
+            (table, rules).hash(&mut hasher);
+            for set in sets {
+                let elements = netlink.elements(family, name, set.name)?;
+                addresses.extend(elements.iter().flatten().filter_map(address_in));
+            }
+            for timer in netlink.elements(family, name, OPEN.name)? {
+                let expires = |it| matches!(it, SetElementAttribute::Expiration(_));
+                contents.timers.push(timer.into_iter().any(expires));
+            }
+        }
+        contents.digest = hasher.finish();
+        Ok(contents)
+    }
+
+    /// Whether the sets hold exactly these addresses.
+    pub(super) fn covers(&self, addresses: &BTreeSet<IpAddr>) -> bool {
+        let ipv4 = addresses.iter().filter(|it| it.is_ipv4());
+        self.inet_addresses == *addresses && ipv4.eq(&self.arp_addresses)
+    }
+}
+
+fn address_in(attribute: &SetElementAttribute) -> Option<IpAddr> {
+    let SetElementAttribute::Key(DataAttribute::Value(key)) = attribute else {
+        return None;
+    };
+    let ipv4 = <[u8; 4]>::try_from(key.as_slice()).map(IpAddr::from);
+    ipv4.or(<[u8; 16]>::try_from(key.as_slice()).map(IpAddr::from))
+        .ok()
+}
