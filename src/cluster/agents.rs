@@ -30,6 +30,34 @@ pub const OCF: [(&str, &str); 8] = [
     ("process", include_str!("../../agents/ocf/systole/process")),
 ];
 
+/// Replacements for agents that are removed with Pacemaker's packages. The length of [`OCF`] is part
+/// of the released interface.
+const NODE_ATTRIBUTE_AGENTS: [(&str, &str); 5] = [
+    (
+        "HealthCPU",
+        include_str!("../../agents/ocf/systole/HealthCPU"),
+    ),
+    (
+        "HealthIOWait",
+        include_str!("../../agents/ocf/systole/HealthIOWait"),
+    ),
+    (
+        "HealthSMART",
+        include_str!("../../agents/ocf/systole/HealthSMART"),
+    ),
+    (
+        "attribute",
+        include_str!("../../agents/ocf/systole/attribute"),
+    ),
+    ("ping", include_str!("../../agents/ocf/systole/ping")),
+];
+
+/// Returns all resource agents that are scripts: name and text.
+#[doc(hidden)]
+pub fn ocf_scripts() -> impl Iterator<Item = (&'static str, &'static str)> {
+    OCF.into_iter().chain(NODE_ATTRIBUTE_AGENTS)
+}
+
 /// Fence agents: name and text.
 pub const FENCE: [(&str, &str); 2] = [
     ("fence_hook", include_str!("../../agents/fence/fence_hook")),
@@ -78,7 +106,7 @@ pub fn install(dir: &Path, program: &Path) -> Result<(), InstallError> {
     for dir in [&ocf, &fence, &alert] {
         std::fs::create_dir_all(dir).map_err(install_error_at(dir))?;
     }
-    for (name, text) in OCF {
+    for (name, text) in ocf_scripts() {
         write(&ocf.join(name), text)?;
     }
     for (name, text) in FENCE {

@@ -23,6 +23,7 @@ use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
 
 use fixtures::in_ci;
 
+mod attribute_agents;
 mod automation;
 mod balance;
 mod balance_status;
@@ -97,6 +98,7 @@ fn scenarios() -> Vec<Scenario> {
         metrics::SCENARIOS,
         outages::SCENARIOS,
         masking::SCENARIOS,
+        attribute_agents::SCENARIOS,
         login::SCENARIOS,
         rest_api::SCENARIOS,
         report::SCENARIOS,

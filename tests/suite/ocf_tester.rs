@@ -20,7 +20,7 @@ const WITH_LINK: &str = "ip link set lo up && ip link add d0 type veth peer d1 &
 
 #[test]
 fn all_own_agents_pass_ocf_tester() {
-    for needed in [TESTER, "/usr/bin/xmllint"] {
+    for needed in [TESTER, "/usr/bin/xmllint", "/bin/ping"] {
         if !Path::new(needed).exists() {
             return skip(&format!("{needed} is not installed"));
         }
@@ -39,16 +39,22 @@ fn all_own_agents_pass_ocf_tester() {
     systole::agents::install(&place.join("agents"), &program).expect("writable");
     // Stub `attrd_updater`, which would need a running cluster.
     write(&place.join("attrd_updater"), "#!/bin/sh\nexit 0\n");
+    write(
+        &place.join("smartctl"),
+        "#!/bin/sh\necho SMART Health Status: OK\n",
+    );
     std::fs::set_permissions(place, std::fs::Permissions::from_mode(0o755))
         .expect("chmod succeeds");
 
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let port = listener.local_addr().expect("bound").port();
-    let ours = systole::agents::OCF.iter().map(|(name, _)| *name);
+    let ours = systole::agents::ocf_scripts().map(|(name, _)| name);
     let mut failed = Vec::new();
     for agent in ours.chain(systole::agents::NATIVE) {
         let parameters = match agent {
-            "Dummy" | "Stateful" => Vec::new(),
+            "Dummy" | "Stateful" | "HealthCPU" | "HealthIOWait" | "attribute" => Vec::new(),
+            "HealthSMART" => vec![format!("smartctl={}/smartctl", place.display())],
+            "ping" => vec!["host_list=127.0.0.1".to_owned(), "attempts=1".to_owned()],
             "Routes" => vec!["routes=10.8.0.0/16 via 10.9.0.2".to_owned()],
             "check" => vec!["command=/bin/true".to_owned()],
             "counter" => vec![format!("file={}", place.join("count").display())],
@@ -87,6 +93,7 @@ fn all_own_agents_pass_ocf_tester() {
             .env("PATH", &path)
             .env("OCF_ROOT", "/usr/lib/ocf")
             .env("HA_RSCTMP", place)
+            .env("HA_VARRUN", place)
             .output()
             .expect("the program starts");
         if ["vrrp", "linkmonitor", "ethmonitor"].contains(&agent) {

@@ -682,7 +682,7 @@ impl AgentMetadataCache {
         }
         let mut all = names(root.join(provider));
         if provider == "systole" {
-            all.extend(agents::OCF.iter().map(|(name, _)| (*name).to_owned()));
+            all.extend(agents::ocf_scripts().map(|(name, _)| name.to_owned()));
             all.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
         }
         closest_match(&agent.kind, all.iter().map(String::as_str))
@@ -716,7 +716,7 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
             false,
         ));
     }
-    let shell = is_builtin_provider && agents::OCF.iter().any(|(name, _)| *name == kind);
+    let shell = is_builtin_provider && agents::ocf_scripts().any(|(name, _)| name == kind);
     let fence = agent.is_fencing()
         && (agents::FENCE.iter().any(|(name, _)| *name == kind)
             || agents::NATIVE_FENCE.contains(&kind)

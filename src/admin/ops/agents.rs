@@ -203,7 +203,7 @@ fn ocf_agents(provider: &str) -> BTreeSet<String> {
     let mut names: BTreeSet<String> = dirs.flat_map(|dir| list_executables(&dir)).collect();
     if provider == BUILTIN_PROVIDER {
         // Built-in agents are part of this binary, even if they are not installed on disk.
-        names.extend(agents::OCF.iter().map(|(name, _)| (*name).to_owned()));
+        names.extend(agents::ocf_scripts().map(|(name, _)| name.to_owned()));
         names.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
     }
     names

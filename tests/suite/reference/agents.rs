@@ -1,6 +1,6 @@
 //! The agent reference, from the agents' metadata.
 
-use systole::agents::{ALERT, FENCE, NATIVE, NATIVE_FENCE, OCF};
+use systole::agents::{ALERT, FENCE, NATIVE, NATIVE_FENCE, ocf_scripts};
 use systole::executor::agent::metadata;
 use systole::terms::text::is_true;
 use systole::xml::Element;
@@ -75,7 +75,7 @@ fn agents_page_is_current() {
          parameter can change without a restart of the resource.",
     );
     let script = |(name, text): (&'static str, &str)| (name, embedded_metadata(text));
-    let mut resource = Vec::from(OCF.map(script));
+    let mut resource = Vec::from_iter(ocf_scripts().map(script));
     resource.extend(NATIVE.map(|name| (name, output("systole", &["agent", name, "meta-data"]))));
     write_agents(&mut page, "Resource agents", "ocf:systole:", resource);
     let mut fence = Vec::from(FENCE.map(script));

@@ -123,7 +123,8 @@ fn required_program<'a>(
         ("heartbeat", "docker") => (None, &["docker"]),
         ("linbit", "drbd") => (None, &["drbdadm"]),
         ("pacemaker", "booth-site") => (None, &["boothd"]),
-        ("pacemaker", "ping") => (None, &["ping", "fping"]),
+        ("pacemaker" | "systole", "ping") => (None, &["ping", "fping"]),
+        ("pacemaker" | "systole", "HealthSMART") => (Some("smartctl"), &["smartctl"]),
         ("stonith", "fence_ipmilan" | "fence_idrac" | "fence_ilo4" | "fence_ilo5") => {
             (Some("ipmitool_path"), &["ipmitool"])
         }
