@@ -27,7 +27,7 @@ const RESOURCE: &str =
     "primitive db ocf:test:Leaky params db_password=hidden-a api_key=hidden-b pin=hidden-c";
 
 fn secrets_appear_in_no_output() {
-    if !crate::has_programs(&["curl"]) {
+    if !crate::has_programs(&["curl", "bzcat"]) {
         return;
     }
     let (lab, host) = (lab_of(2, true), "host1");
@@ -117,6 +117,21 @@ fn secrets_appear_in_no_output() {
     assert!(changes_nothing(&reader, "hidden-c") && changes_nothing(&reader, "wrong"));
     assert!(changes_nothing(&writer, "hidden-c") && !changes_nothing(&writer, "wrong"));
 
+    let log = lab.dir().join("agent.log").display().to_string();
+    let check_report = |name: &str, logged: &str| {
+        let dest = lab.dir().join(name).display().to_string();
+        let script = format!(
+            "echo \"$(date -Is) db: {logged}\" > {log}; \
+             {program} crm_report -f '2020-01-01 00:00' -M -l {log} -d {dest} && \
+             find {dest} -type f -size +0 -exec bzcat -f {{}} +"
+        );
+        let output = cluster.run(host, &["sh", "-c", &script]).unwrap();
+        assert!(output.out.contains(r#"name="pin""#), "{}", output.err);
+        let leak = output.out.lines().find(|it| it.contains("hidden-"));
+        assert_eq!(leak, None, "crm_report");
+    };
+    check_report("configured", "OCF_RESKEY_pin=hidden-c");
+
     // A deleted resource has no private names in the history.
     crm("-w resource stop db");
     crm("-w resource cleanup db");
@@ -124,4 +139,5 @@ fn secrets_appear_in_no_output() {
     crm("-w resource refresh");
     let text = curl(&reader, &format!("/api/v1/changes/{newest}"), &[]);
     assert!(text.contains("-pin") && !text.contains("hidden-"), "{text}");
+    check_report("deleted", "stopped");
 }

@@ -107,6 +107,12 @@ impl SecretMasker {
         }
     }
 
+    /// Also masks the private names that another masker knows.
+    #[doc(hidden)]
+    pub fn merge_private_names(&mut self, other: Self) {
+        self.private_names.extend(other.private_names);
+    }
+
     /// Returns what to show for a parameter or attribute: its value, or the mask. An empty value
     /// and a reference to a secret (`lrm://`) reveal nothing, and are shown.
     #[doc(hidden)]

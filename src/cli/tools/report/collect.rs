@@ -25,7 +25,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum output size of each command, in bytes.
 const MAX_OUTPUT_BYTES: usize = 64 << 20;
 
-/// Report file names and the built-in tool commands that produce them.
+/// Report file names and the built-in tool commands that produce them. The CIB comes first,
+/// because it determines which parameters are private.
 const TOOLS: &[(&str, &[&str])] = &[
     ("cib.xml", &["cibadmin", "--query", "--local"]),
     (
@@ -91,7 +92,7 @@ pub(super) fn collect_local(
 ) -> Result<CollectedFiles, Failure> {
     let mut report = ReportBuilder {
         node: node.to_owned(),
-        masks,
+        masks: masks.clone(),
         period,
         files: Vec::new(),
         missing: Vec::new(),
@@ -154,7 +155,7 @@ async fn command_output(program: &Path, words: &[&str]) -> Result<String, String
 
 struct ReportBuilder<'r> {
     node: String,
-    masks: &'r ReportMasker,
+    masks: ReportMasker,
     period: &'r Period,
     files: Vec<(String, Vec<u8>)>,
     missing: Vec<String>,
@@ -164,6 +165,7 @@ impl ReportBuilder<'_> {
     fn add_text(&mut self, name: &str, text: &str) {
         let text = match xml::parse(text, &Limits::STORED) {
             Ok(mut root) if name.ends_with(".xml") => {
+                self.masks.add_private_names(&root);
                 self.masks.mask_element(&mut root);
                 write::pretty(&root)
             }
@@ -217,10 +219,11 @@ impl ReportBuilder<'_> {
         at_s.is_some_and(|at_s| (self.period.from_s..=self.period.to_s).contains(&at_s))
     }
 
-    fn read_scheduler_input(&self, path: &Path) -> std::io::Result<Vec<u8>> {
+    fn read_scheduler_input(&mut self, path: &Path) -> std::io::Result<Vec<u8>> {
         let packed = std::fs::read(path)?;
         let text = scheduler_inputs::unpack(&packed)?;
         let mut root = xml::parse(&text, &Limits::STORED).map_err(std::io::Error::other)?;
+        self.masks.add_private_names(&root);
         if self.masks.mask_element(&mut root) == 0 {
             return Ok(packed);
         }

@@ -2,8 +2,13 @@
 //! that a value was set.
 
 use regex::{Captures, Regex};
+use systole_admin::masking::masker_for;
 
-use crate::{failure::Failure, language::SECRET_WORDS, xml::Element};
+use crate::{
+    failure::Failure,
+    language::{SECRET_WORDS, SecretMasker},
+    xml::Element,
+};
 
 /// The replacement for a masked value.
 const MASK: &str = "****";
@@ -15,9 +20,11 @@ fn default_name_pattern() -> String {
 }
 
 /// The patterns of what to mask.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct ReportMasker {
     names: Regex,
+    /// Covers the private parameters of all CIBs seen so far.
+    secrets: SecretMasker,
     /// Matches `name=value` and similar forms, up to the value.
     assigned: Regex,
     /// Matches the value that follows.
@@ -41,18 +48,29 @@ impl ReportMasker {
             |text: &str| Regex::new(text).map_err(|error| Failure::usage(format!("-p: {error}")));
         Ok(ReportMasker {
             names: regex(&format!("(?i)^(?:{names})$"))?,
+            secrets: SecretMasker::default(),
             assigned: regex("([A-Za-z0-9_.-]+)[\"']?\\s*[=:]\\s*")?,
             value: regex("^(?:\"[^\"\n]*\"?|'[^'\n]*'?|[^\\s\"',;]+)")?,
             pair: regex("(name=[\"']([^\"']*)[\"']\\s+value=)(?:\"[^\"]*\"|'[^']*')")?,
         })
     }
 
+    /// From now on, also masks the parameters that the agents of this CIB mark as private.
+    pub(super) fn add_private_names(&mut self, cib: &Element) {
+        self.secrets.merge_private_names(masker_for(cib));
+    }
+
+    fn is_secret(&self, name: &str) -> bool {
+        self.names.is_match(name)
+            || self
+                .secrets
+                .is_secret(name.trim_start_matches("OCF_RESKEY_"))
+    }
+
     /// Masks values in an XML document. Returns how many were masked.
     pub(super) fn mask_element(&self, element: &mut Element) -> usize {
         let mut count = 0;
-        let secret = element
-            .get("name")
-            .is_some_and(|name| self.names.is_match(name));
+        let secret = element.get("name").is_some_and(|name| self.is_secret(name));
         if secret && element.has("value") {
             element.set("value", MASK);
             count += 1;
@@ -76,7 +94,7 @@ impl ReportMasker {
     /// Masks values in plain text.
     pub(super) fn mask_text(&self, text: &str) -> String {
         let text = self.pair.replace_all(text, |found: &Captures<'_>| {
-            match self.names.is_match(&found[2]) {
+            match self.is_secret(&found[2]) {
                 true => format!("{}\"{MASK}\"", &found[1]),
                 false => found[0].to_owned(),
             }
@@ -87,7 +105,7 @@ impl ReportMasker {
             let end = found.get_match().end();
             masked.push_str(&text[at..end]);
             at = end;
-            let secret = self.names.is_match(&found[1]);
+            let secret = self.is_secret(&found[1]);
             if secret && let Some(value) = self.value.find(&text[at..]) {
                 masked.push_str(MASK);
                 at += value.end();
