@@ -85,7 +85,15 @@ impl Browser {
 
     /// Opens any URL.
     pub(crate) fn go(&self, address: &str) {
-        self.runtime.block_on(self.client.goto(address)).unwrap();
+        // Chromium aborts its requests when it notices a change of an interface.
+        for _ in 0..5 {
+            let loaded = self.runtime.block_on(self.client.goto(address));
+            let page = self.runtime.block_on(self.client.source());
+            if !format!("{loaded:?}{page:?}").contains("ERR_NETWORK_CHANGED") {
+                return loaded.unwrap();
+            }
+        }
+        panic!("{address}: the network keeps changing");
     }
 
     /// Clears the session cookie. Navigates away first, because an open page would notice and

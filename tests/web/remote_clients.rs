@@ -63,6 +63,8 @@ impl Stage<'_> {
 /// Login with a one-time code.
 fn note(stage: &Stage<'_>, anna: &Browser) {
     let link = stage.link("host1");
+    // The first request may have to be repeated, which would use up the code.
+    anna.go(&stage.at("host1", "/"));
     anna.go(&link);
     anna.reads("h1", &["All 2 services are running"]);
     anna.forget();
