@@ -368,10 +368,7 @@ impl Router {
         {
             let renewals = std::sync::Mutex::new(renewals);
             self.presence.on_renewal(move |view| {
-                renewals
-                    .lock()
-                    .expect("lock is not poisoned")
-                    .send(view.until, view.heard);
+                renewals.lock().expect("lock is not poisoned").send(view);
             });
             self.step(Event::OwnershipKept).await;
         }

@@ -35,6 +35,18 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         damaged_tables_are_restored,
     ),
     (
+        "gate::closed_gate_survives_edits",
+        closed_gate_survives_edits,
+    ),
+    (
+        "gate::late_renewal_reopens_the_gate",
+        late_renewal_reopens_the_gate,
+    ),
+    (
+        "gate::returning_node_leaves_a_moved_address_alone",
+        returning_node_leaves_a_moved_address_alone,
+    ),
+    (
         "gate::new_guard_takes_over_the_tables",
         new_guard_takes_over_the_tables,
     ),
@@ -195,24 +207,47 @@ fn address_that_requires_quorum_does_not_wait_for_fencing() {
 
 fn damaged_tables_are_restored() {
     with_gate(&[NO_FENCING], |stage| {
-        let rules = || shell(stage.lab, "host2", "nft --terse list ruleset");
+        let list = "nft list ruleset | sed 's/ expires [0-9ms]*//'";
+        let rules = || shell(stage.lab, "host2", list);
         let complete = rules();
+        // Operators save their rule set this way. No renewal may exceed the timers' timeout.
+        assert_eq!(
+            complete.matches("{ 0x00000000 timeout 10s }").count(),
+            2,
+            "{complete}"
+        );
         let table = complete.split_whitespace().nth(2).unwrap();
         for damage in [
             format!("delete table arp {table}"),
             format!("flush chain inet {table} prerouting"),
+            format!("flush set arp {table} ipv4"),
+            format!("delete element inet {table} ipv6 {{ {VIP6} }}"),
+            format!("add element inet {table} ipv4 {{ 192.0.2.9 }}"),
+            format!("flush set inet {table} open; add element inet {table} open {{ 0 }}"),
+            format!("flush chain arp {table} output; add rule arp {table} output accept"),
+            format!("add table arp {table} {{ flags dormant; }}"),
         ] {
-            shell(stage.lab, "host2", &format!("nft {damage}"));
+            shell(stage.lab, "host2", &format!("nft '{damage}'"));
             stage
                 .cluster
                 .wait(&damage, 30_000, || rules() == complete)
                 .unwrap();
             await_covered(stage, true);
         }
-        // Operators save their rule set this way. No renewal may exceed the timers' timeout.
-        let saved = shell(stage.lab, "host2", "nft list ruleset");
-        let mut timers = saved.lines().filter(|it| it.contains(" expires "));
-        assert!(timers.all(|it| it.contains("timeout 10s ")), "{saved}");
+        let handles = || {
+            shell(
+                stage.lab,
+                "host2",
+                "nft --handle list ruleset | grep ^table",
+            )
+        };
+        let before = handles();
+        shell(
+            stage.lab,
+            "host2",
+            "nft add table other; sleep 1; nft delete table other; sleep 1",
+        );
+        assert_eq!(handles(), before, "another table is no damage");
         shell(
             stage.lab,
             "host2",
@@ -238,4 +273,87 @@ fn new_guard_takes_over_the_tables() {
         await_covered(stage, true);
         assert_eq!(handles(), tables, "the tables were recreated");
     });
+}
+
+/// Leaves a slow machine enough time before suspended addresses are removed.
+const LONG_RUN_LEASE: &str = "property node-loss-timeout=8s\n";
+const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
+
+fn closed_gate_survives_edits() {
+    with_gate(&[NO_FENCING, ADDRESS_LEASE, LONG_RUN_LEASE], |stage| {
+        await_recorded_lease(stage, 900);
+        let rules = || shell(stage.lab, "host2", "nft list ruleset");
+        let table = rules().split_whitespace().nth(2).unwrap().to_owned();
+        // A frozen daemon sends nothing that would wake the guard.
+        stage.cluster.signal_daemon("host2", Signal::STOP).unwrap();
+        let is_closed = || {
+            let rules = rules();
+            rules.contains(VIP6) && !rules.contains(" expires ")
+        };
+        stage.cluster.wait("the lapse", 30_000, is_closed).unwrap();
+        for damage in [
+            "flush ruleset",
+            &format!("add element inet {table} open {{ 0 timeout 1h }}"),
+        ] {
+            shell(stage.lab, "host2", &format!("nft '{damage}'"));
+            stage.cluster.wait(damage, 30_000, is_closed).unwrap();
+        }
+    });
+}
+
+fn late_renewal_reopens_the_gate() {
+    with_gate(&[NO_FENCING, ADDRESS_LEASE, LONG_RUN_LEASE], |stage| {
+        await_recorded_lease(stage, 900);
+        let additions = || HOSTS.map(|host| stage.lab.address_holds(host, VIP).len());
+        let before = additions();
+        HOSTS
+            .iter()
+            .for_each(|host| stage.lab.cut_from_hosts(host).unwrap());
+        let is_closed = || local_answers(stage) == [false; 2];
+        stage.cluster.wait("the lapse", 30_000, is_closed).unwrap();
+        // The holder returns first, so that the others cannot form a majority without it.
+        for host in ["host2", "host1", "host3"] {
+            stage.lab.heal(host).unwrap();
+        }
+        let is_open = || local_answers(stage) == [true; 2];
+        stage.cluster.wait("the renewal", 30_000, is_open).unwrap();
+        stage.cluster.await_all_online(60_000).unwrap();
+        assert_eq!(stage.active(), "host2");
+        assert_eq!(additions(), before, "the address was started again");
+    });
+}
+
+fn returning_node_leaves_a_moved_address_alone() {
+    let sticky = "rsc_defaults resource-stickiness=100\n";
+    with_gate(
+        &[NO_FENCING, ADDRESS_LEASE, LONG_RUN_LEASE, sticky],
+        |stage| {
+            await_recorded_lease(stage, 900);
+            let fault_us = boot_us();
+            stage.lab.cut_from_hosts("host2").unwrap();
+            stage.taken_over(fault_us, "host2");
+            let additions = || HOSTS.map(|host| stage.lab.address_holds(host, VIP).len());
+            let before = additions();
+            stage.lab.heal("host2").unwrap();
+            let is_removed = || !holds(stage, "host2", VIP);
+            stage
+                .cluster
+                .wait("the removal", 30_000, is_removed)
+                .unwrap();
+            stage.cluster.await_all_online(60_000).unwrap();
+            let program = stage.lab.program().display().to_string();
+            let waited = stage
+                .cluster
+                .run("host1", &[&program, "crm_resource", "--wait"]);
+            assert_eq!(waited.unwrap().code, 0);
+            assert_eq!(additions(), before, "the address was started again");
+            let record = stage.prober.record();
+            assert_eq!(
+                record.count_conflicts(),
+                0,
+                "{}",
+                record.describe_host_changes()
+            );
+        },
+    );
 }

@@ -79,6 +79,8 @@ pub struct Machine {
     /// Whether this node acts without quorum. All commands then come from this node's own
     /// coordinator, and the terms of other nodes are ignored.
     is_isolated: bool,
+    /// IP addresses behind a closed gate.
+    suspended: BTreeSet<RscId>,
 }
 
 /// Placeholder for the coordinator's UUID in the key of an operation that no coordinator requested.
@@ -106,6 +108,7 @@ impl Machine {
             accepted_keys: VecDeque::new(),
             lease: None,
             is_isolated: false,
+            suspended: BTreeSet::new(),
         }
     }
 
@@ -165,6 +168,9 @@ impl Machine {
                     self.stop_now(now, &rsc, effects);
                 }
             }
+            Event::Suspend(addresses) => self.suspended.extend(addresses),
+            Event::Resume => self.suspended.clear(),
+            Event::StopSuspended => self.stop_suspended(now, effects),
             Event::Interrupt(resources) => self.interrupt(&resources, effects),
             Event::Tick => {}
         }
@@ -235,11 +241,23 @@ impl Machine {
             return;
         }
         self.on_term_seen(term, effects);
+        if matches!(&command, Command::Execute(it) if !it.recurring())
+            && matches!(op.task, Verb::Monitor | Verb::Start)
+            && self.suspended.contains(&op.rsc)
+        {
+            self.stop_suspended(now, effects);
+        }
         match command {
             Command::Execute(operation) => self.accept(now, operation, effects),
             Command::Cancel { op, key, .. } => self.cancel(op, key, effects),
             Command::Forget { rsc, key, .. } => self.clear_resource(rsc, key, effects),
             Command::Account { op, key, .. } => self.report_operation_outcome(op, key, effects),
+        }
+    }
+
+    fn stop_suspended(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        for rsc in std::mem::take(&mut self.suspended) {
+            self.stop_now(now, &rsc, effects);
         }
     }
 

@@ -236,6 +236,16 @@ pub enum Event {
     /// The short lease of these IP addresses has expired. Stop them without waiting for a
     /// coordinator's command, and report the results.
     StopNow(Vec<RscId>),
+    /// The gate has closed on these IP addresses. They stay configured, but all are stopped before
+    /// one is probed or started: the coordinator has then given them up.
+    #[doc(hidden)]
+    Suspend(Vec<RscId>),
+    /// The suspended addresses answer again.
+    #[doc(hidden)]
+    Resume,
+    /// Like [`Event::StopNow`] for the suspended addresses.
+    #[doc(hidden)]
+    StopSuspended,
     /// The lease has expired: kill running operations that activate these resources. The ids have
     /// no instance number.
     Interrupt(Vec<RscId>),

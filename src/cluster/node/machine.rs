@@ -11,6 +11,7 @@
 
 mod dispatch;
 mod lease;
+mod short_lease;
 mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -229,6 +229,7 @@ fn encode_response(response: &VoterResponse) -> lease::Answer {
         is_over: response.is_over,
         refusals: response.refusals.iter().map(refusal).collect(),
         roll: Some(encode_voter_config_id(response.roll)),
+        unrefused_ms: response.unrefused_ms,
         voters: response.voters.iter().map(set).collect(),
     }
 }
@@ -250,6 +251,7 @@ fn decode_response(response: lease::Answer) -> VoterResponse {
         is_over: response.is_over,
         refusals: response.refusals.into_iter().map(refusal).collect(),
         roll: decode_voter_config_id(response.roll),
+        unrefused_ms: response.unrefused_ms,
         voters: response.voters.into_iter().map(set).collect(),
     }
 }
@@ -380,6 +382,7 @@ mod tests {
             term: Term(4),
             promise_ms: 10_000,
             is_over: true,
+            unrefused_ms: 70,
             roll: voter_config,
             voters: vec![[1, 2].map(NodeId).into(), [2, 3].map(NodeId).into()],
             refusals: vec![

@@ -265,7 +265,7 @@ async fn run(
         }
         let snapshot = machine.snapshot(now);
         record_lease_metrics(&view.borrow(), &snapshot, now);
-        let is_renewed = snapshot.held && snapshot.heard > view.borrow().heard;
+        let is_renewed = snapshot.held && snapshot.improves_on(&view.borrow());
         if let Some(call) = on_renewal.get().filter(|_| is_renewed) {
             call(&snapshot);
         }

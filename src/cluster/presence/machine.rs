@@ -339,6 +339,7 @@ impl Machine {
                 true => self.renewed_at,
                 false => self.lease_until.minus(self.timing.lease_ms),
             },
+            unrefused_since: self.unrefused_since(),
             may_keep: self.may_run_without_lease(),
             left_ms: self.lease_until.since(now),
             near_misses: self.near_misses,
@@ -639,7 +640,7 @@ impl Machine {
     fn check_short_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.short_lease_expiry().is_some_and(|end| end <= now) {
             self.lapsed_after = self.renewed_at;
-            effects.push(Effect::ShortLeaseLapsed);
+            effects.push(Effect::ShortLeaseLapsed(self.renewed_at));
         }
     }
 

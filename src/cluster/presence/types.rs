@@ -133,6 +133,9 @@ pub struct VoterResponse {
     /// The voter sets of the voter's configuration. Sent only if that configuration is newer than
     /// the one named in the heartbeat.
     pub voters: Vec<BTreeSet<NodeId>>,
+    /// How long the voter has not refused the node; 0 if unknown.
+    #[doc(hidden)]
+    pub unrefused_ms: u64,
 }
 
 /// A voter's commitment not to renew a node's lease for a limited time.
@@ -255,8 +258,9 @@ pub enum Effect {
     /// On the leader: how a node's incarnation began. Precedes the [`Effect::Peer`] that reports it
     /// alive.
     Startup(NodeId, Startup),
-    /// This node's short lease has lapsed. The run lease may still be valid.
-    ShortLeaseLapsed,
+    /// This node's short lease has lapsed after the renewal at this time. The run lease may still
+    /// be valid.
+    ShortLeaseLapsed(Mono),
     /// On the leader: the snapshot now proves that a node's addresses under its short lease have
     /// ended.
     AddressesEnded,
@@ -307,6 +311,11 @@ pub struct LeaseSnapshot {
     /// The last time at which a majority is known to have heard and supported this node.
     #[serde(default)]
     pub heard: Mono,
+    /// Between this time and `heard`, no majority has refused this node, so no leader can have
+    /// released its addresses.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub unrefused_since: Option<Mono>,
     /// Whether this node may keep its resources running after the lease expires. True only if the
     /// grantor of the lease knew that the node would keep them running.
     pub may_keep: bool,
@@ -333,4 +342,14 @@ pub struct LeaseSnapshot {
     /// Nodes that this voter has seen before and now suspects.
     #[serde(default)]
     pub unheard: Vec<NodeId>,
+}
+
+impl LeaseSnapshot {
+    /// Whether there is a newer renewal, or a further response has proven more about the same one.
+    pub(super) fn improves_on(&self, earlier: &Self) -> bool {
+        /// `unrefused_since` varies with the network's latency.
+        const JITTER_MS: u64 = 100;
+        let since = |it: &Self| it.unrefused_since.unwrap_or(it.heard);
+        self.heard > earlier.heard || since(earlier).since(since(self)) > JITTER_MS
+    }
 }

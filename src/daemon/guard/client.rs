@@ -290,13 +290,12 @@ impl RenewalSender {
 
     /// Sends a lease renewal to the guard. If it is lost, the next tick of the daemon's main loop
     /// sends the lease anyway.
-    pub(crate) fn send(&mut self, until: Mono, heard: Mono) {
-        let Ok(mut line) = serde_json::to_vec(&GuardMessage::Renewed(until.0, heard.0)) else {
-            return;
-        };
-        line.push(b'\n');
+    pub(crate) fn send(&mut self, lease: &crate::presence::LeaseSnapshot) {
+        let messages = GuardMessage::for_renewal(lease).flat_map(|it| serde_json::to_string(&it));
+        let lines: String = messages.map(|line| line + "\n").collect();
         let connection = self.connection.take().or_else(|| self.connect().ok());
-        self.connection = connection.filter(|it| it.send(&line).is_ok_and(|n| n == line.len()));
+        self.connection =
+            connection.filter(|it| it.send(lines.as_bytes()).is_ok_and(|n| n == lines.len()));
     }
 
     fn connect(&self) -> std::io::Result<socket2::Socket> {

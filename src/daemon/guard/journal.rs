@@ -112,6 +112,7 @@ impl Journal {
             | GuardMessage::Promoted(..)
             | GuardMessage::Step(..) => self.append(message, state),
             GuardMessage::Hello(_)
+            | GuardMessage::Unrefused(..)
             | GuardMessage::Health
             | GuardMessage::Gate
             | GuardMessage::GateChanging

@@ -44,6 +44,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::executor::Invocation;
 use crate::node::stop_plan::StopStep;
+use crate::presence::LeaseSnapshot;
 use crate::terms::{AgentName, RscId};
 
 pub use crate::node::Lease;
@@ -73,6 +74,9 @@ pub enum GuardMessage {
     /// heard from the node. The lease thread sends this message, so it does not prove that the rest
     /// of the daemon works.
     Renewed(u64, u64),
+    /// No majority has refused the node between these two times.
+    #[doc(hidden)]
+    Unrefused(u64, u64),
     /// Whether a resource may be promoted; sent before its [`GuardMessage::MayRun`].
     Promoted(RscId, bool),
     /// Sets a resource's step in the stop plan; `None` removes it.
@@ -95,6 +99,13 @@ pub enum GuardMessage {
 }
 
 impl GuardMessage {
+    /// Returns the messages that report a renewal.
+    pub(crate) fn for_renewal(lease: &LeaseSnapshot) -> impl Iterator<Item = Self> + use<> {
+        let heard = lease.heard.0;
+        let proof = lease.unrefused_since.map(|it| Self::Unrefused(it.0, heard));
+        std::iter::once(Self::Renewed(lease.until.0, heard)).chain(proof)
+    }
+
     /// Whether the daemon waits for an acknowledgement.
     fn expects_ack(&self) -> bool {
         matches!(self, Self::Hello(_) | Self::MayRun(_) | Self::Successor)

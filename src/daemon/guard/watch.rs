@@ -15,6 +15,10 @@ use crate::terms::RscId;
 /// itself.
 const DAEMON_TIMEOUT_MS: u64 = 250;
 
+/// How long the daemon has to stop suspended addresses: after a renewal that does not open the
+/// gate, and before the end of the run lease.
+const SUSPENSION_MARGIN_MS: u64 = 500;
+
 /// A guard with no resources and no daemon exits after this many milliseconds.
 const IDLE_EXIT_MS: u64 = 60_000;
 
@@ -45,6 +49,8 @@ pub(crate) struct GuardState {
     lapse: Option<GateLapse>,
     /// Whether the guard has removed the addresses since the last renewal and the last start.
     is_removed: bool,
+    /// Whether the gate works and a daemon is connected, so that addresses may wait for a renewal.
+    pub(crate) may_suspend: bool,
     /// Whether a new guard takes over when the daemon signs off.
     pub(super) has_successor: bool,
 }
@@ -58,11 +64,14 @@ struct ShortLeased {
     ip: Option<IpAddr>,
 }
 
-/// Gated addresses whose short lease has ended. No renewal opens the gate before they are gone.
+/// Gated addresses whose short lease has ended. The gate stays closed until they are gone, or
+/// until a renewal proves that no leader has released them.
 #[derive(Debug)]
 struct GateLapse {
     /// The last renewal before the end.
     heard: Mono,
+    /// When the first late renewal arrived.
+    renewed_at: Mono,
     addresses: BTreeSet<RscId>,
 }
 
@@ -117,7 +126,7 @@ impl GuardState {
     pub(crate) fn handle_message(&mut self, now: Mono, message: GuardMessage) -> bool {
         if !matches!(
             message,
-            GuardMessage::Renewed(..) | GuardMessage::GateChanging
+            GuardMessage::Renewed(..) | GuardMessage::Unrefused(..) | GuardMessage::GateChanging
         ) {
             self.last_message_at = now;
         }
@@ -155,6 +164,10 @@ impl GuardState {
                 self.lease_until = self.lease_until.max(Mono(until));
                 self.stop_by = self.lease_until.plus(allowance);
                 self.renew(now, Mono(heard));
+            }
+            GuardMessage::Unrefused(from, to) => {
+                self.lapse
+                    .take_if(|lapse| from <= lapse.heard.0 && self.heard.0 <= to);
             }
             GuardMessage::Promoted(rsc, true) => drop(self.promoted.insert(rsc)),
             GuardMessage::Promoted(rsc, false) => drop(self.promoted.remove(&rsc)),
@@ -211,6 +224,7 @@ impl GuardState {
             let addresses: BTreeSet<RscId> = ended.map(|(id, _)| id.clone()).collect();
             self.lapse = (!addresses.is_empty()).then_some(GateLapse {
                 heard: self.heard,
+                renewed_at: now,
                 addresses,
             });
         }
@@ -262,8 +276,14 @@ impl GuardState {
     }
 
     pub(crate) fn decide(&self, now: Mono) -> GuardDecision {
+        let deadline = |(_, it): (_, &ShortLeased)| {
+            let waits_until = self.suspension_end().filter(|_| it.commitment.is_gated);
+            self.removal_deadline(it.commitment).max(waits_until)
+        };
         let removal = self
-            .next_removal_deadline()
+            .short_lease_resources()
+            .filter_map(deadline)
+            .min()
             .filter(|_| self.removed_after < self.heard);
         if removal.is_some_and(|at| at <= now) {
             return GuardDecision::RemoveAddresses;
@@ -348,7 +368,18 @@ impl GuardState {
         (!self.keep && self.heard != Mono(0)).then(|| self.short_lease_start().plus(after_ms))
     }
 
-    /// Returns the earliest time at which an address is removed by force.
+    /// Returns until when addresses may stay configured behind the closed gate. A new daemon must
+    /// not find them, because it cannot prove that they are still its own.
+    fn suspension_end(&self) -> Option<Mono> {
+        let renewed = self
+            .lapse
+            .iter()
+            .map(|it| it.renewed_at.plus(SUSPENSION_MARGIN_MS));
+        let end = renewed.fold(self.lease_until.minus(SUSPENSION_MARGIN_MS), Mono::min);
+        (self.may_suspend && !self.is_daemon_new).then_some(end)
+    }
+
+    /// Returns the earliest time at which an address that is not suspended is removed by force.
     pub(crate) fn next_removal_deadline(&self) -> Option<Mono> {
         self.short_lease_resources()
             .filter_map(|(_, it)| self.removal_deadline(it.commitment))

@@ -231,7 +231,7 @@ impl World {
         if self.nodes[n].view.state.level() >= crate::raft::Level::OWNERSHIP {
             let view = self.nodes[n].daemon.presence.snapshot(mono);
             if view.held {
-                self.tell_guard(n, GuardMessage::Renewed(view.until.0, view.heard.0));
+                GuardMessage::for_renewal(&view).for_each(|it| self.tell_guard(n, it));
             }
         }
         for effect in effects {

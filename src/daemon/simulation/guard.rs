@@ -146,6 +146,7 @@ impl World {
         let Some(state) = &mut guard.state else {
             return;
         };
+        state.may_suspend = self.workload.address_lease_ms.is_some();
         match state.decide(mono) {
             GuardDecision::Wait(_) | GuardDecision::Leave => {
                 if let Some(fed_at) = &mut guard.fed_at

@@ -61,7 +61,9 @@ impl Machine {
             presence::Effect::Startup(id, startup) => {
                 effects.push(Effect::Coordinator(convert::startup_event(id, startup)));
             }
-            presence::Effect::ShortLeaseLapsed => self.on_short_lease_expired(now, effects),
+            presence::Effect::ShortLeaseLapsed(heard) => {
+                self.on_short_lease_expired(now, heard, effects)
+            }
             presence::Effect::AddressesEnded => self.report_lease_lapses(now, effects),
             presence::Effect::Pledged(id, expiry_policy) => {
                 let event = coordinator::Event::Pledged(id, expiry_policy);

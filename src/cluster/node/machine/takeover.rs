@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::short_lease::min_address_lease_ms;
 use super::{Effect, Machine, Now};
 use crate::cib::config::options;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};
@@ -21,9 +22,6 @@ use crate::{executor, fencer};
 
 /// The loss timeout if `node-loss-timeout` is unset and the timing profile is not `fast`.
 const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
-
-/// The shortest lease that outlasts the interval between heartbeats before they speed up.
-const MIN_ADDRESS_LEASE_MS: u64 = 200;
 
 /// The id of stop plan writes. It cannot clash with the coordinator's ids, which start at 1.
 pub(super) const STOP_PLAN_WRITE_ID: WriteId = WriteId(0);
@@ -45,14 +43,14 @@ pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
 /// Returns the option `address-lease`, limited to the profile's short lease.
 fn address_lease_ms(cib: &Cib, timing: &Timing) -> Option<u64> {
     let ms = crate::terms::span::parse_ms(options::value(cib, "address-lease")?).ok()?;
-    Some(ms.clamp(MIN_ADDRESS_LEASE_MS, timing.lease_ms))
+    Some(ms.clamp(min_address_lease_ms(timing), timing.lease_ms))
 }
 
 /// Takeover state, which exists once the cluster level is 3 (ownership tracking) or higher.
 #[derive(Debug, Default)]
 pub(super) struct TakeoverState {
     loss_ms: u64,
-    planner: StopPlanner,
+    pub(super) planner: StopPlanner,
     /// The node's protection and its transient `maintenance` attribute. The current stop rules were
     /// computed from these two values and the configuration.
     rules_inputs: Option<(NodeProtection, Option<String>)>,
@@ -61,7 +59,9 @@ pub(super) struct TakeoverState {
     /// Nodes with addresses under the short lease, as last sent to the lease module.
     short_leases: BTreeMap<NodeId, ShortLease>,
     /// Whether the guard's address gate works.
-    has_gate: bool,
+    pub(super) has_gate: bool,
+    /// While addresses are suspended: the last renewal before the gate closed.
+    pub(super) suspended_after: Option<Mono>,
     /// Whether the daemon is about to restart, for which `address-lease` leaves no time.
     is_reloading: bool,
     /// Two-node mode: the peer's power device reports it as off.
@@ -295,11 +295,7 @@ impl Machine {
             self.update_stop_plan(now, effects);
             self.allow_reload(effects);
         }
-        // Check on every tick: an address may have been started since the short lease expired.
-        let unrenewed_ms = now.mono.since(now.presence.heard);
-        if now.presence.held && unrenewed_ms > MIN_ADDRESS_LEASE_MS {
-            self.stop_addresses(now, |lease_ms| lease_ms < unrenewed_ms, effects);
-        }
+        self.check_short_lease(now, effects);
         self.report_lease_lapses(now, effects);
         self.query_power(now, effects);
     }
@@ -394,40 +390,6 @@ impl Machine {
         {
             takeover.peer_is_off = true;
             effects.push(Effect::LossTimeout(0));
-        }
-    }
-
-    /// Stops the IP addresses held under the short lease. The leader may be moving them now,
-    /// although the run lease is still valid.
-    pub(super) fn on_short_lease_expired(&self, now: &Now, effects: &mut Vec<Effect>) {
-        self.stop_addresses(now, |_| true, effects);
-    }
-
-    /// Stops the IP addresses with a short lease whose length meets `has_expired`.
-    fn stop_addresses(
-        &self,
-        now: &Now,
-        has_expired: impl Fn(u64) -> bool,
-        effects: &mut Vec<Effect>,
-    ) {
-        let Some(takeover) = self
-            .takeover
-            .as_ref()
-            .filter(|_| !self.keeps_running_without_lease(now))
-        else {
-            return;
-        };
-        let addresses = takeover
-            .planner
-            .local_resources_where(|it| it.short_lease_ms.is_some_and(&has_expired));
-        if !addresses.is_empty() {
-            let names: Vec<&str> = addresses.iter().map(RscId::as_str).collect();
-            let text = format!(
-                "the short lease for independent IP addresses has expired: stopping {}",
-                names.join(", ")
-            );
-            effects.push(Effect::Say(tracing::Level::WARN, text));
-            effects.push(Effect::Executor(executor::Event::StopNow(addresses)));
         }
     }
 

@@ -3,6 +3,7 @@
 //! leader starts with what it observed as a voter.
 
 use super::*;
+use crate::presence::quorum_lease::support::UnrefusedPeriods;
 use crate::presence::types::{
     AdvertisedPolicy, LeaseRefusal, QuorumHeartbeat, ShortLease, VoterResponse,
 };
@@ -20,6 +21,7 @@ pub(super) struct QuorumLeaseState {
     /// Whether a fence device can prove the loss of this node.
     pub(super) has_fence_device: bool,
     pub(super) holder: LeaseHolder,
+    unrefused: UnrefusedPeriods,
     pub(super) voter: Voter,
     pub(super) refusals: RefusalTracker,
     /// This voter's persistent state.
@@ -30,7 +32,7 @@ pub(super) struct QuorumLeaseState {
     /// The last time at which this node had no contact with a majority. A peer's silence before
     /// that time counts toward neither the suspicion timeout nor the loss timeout.
     pub(super) isolated_until: Mono,
-    /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
+    /// End of the last pause of this thread or of the network. Heartbeats may have been delayed.
     pub(super) paused_until: Mono,
     /// When this voter began to track renewals. Before that time, any lease may have been renewed
     /// without its knowledge: by an earlier daemon on this node, or by a leader under the older
@@ -154,6 +156,7 @@ impl QuorumLeaseState {
             logged_voter_config: VoterConfigId::default(),
             has_fence_device: false,
             holder: LeaseHolder::default(),
+            unrefused: UnrefusedPeriods::default(),
             voter: Voter::new(Mono(0), LeaseDurations::STANDARD, None),
             refusals: RefusalTracker::new(Mono(0), LeaseDurations::STANDARD, None),
             records: VoterRecordTracker::default(),
@@ -224,6 +227,7 @@ impl QuorumLeaseState {
 
     pub(super) fn reset_for_new_incarnation(&mut self) {
         self.holder = LeaseHolder::default();
+        self.unrefused = UnrefusedPeriods::default();
         self.answered.clear();
     }
 
@@ -354,8 +358,16 @@ impl Machine {
                 each.fold(self.timing.suspect_ms, u64::max)
             }
         };
-        if heard.is_none_or(|at| now.since(at) > limit_ms) {
+        let is_silent_for = |ms| heard.is_none_or(|at| now.since(at) > ms);
+        if is_silent_for(limit_ms) {
             self.quorum.isolated_until = now;
+        }
+        // The holder of a shortened lease is suspected sooner, so a failure of the whole network
+        // must be noticed sooner. Half of the limit still exceeds every peer's heartbeat interval.
+        let leases = self.quorum.short_leases.values().map(|it| it.ms);
+        let early_ms = leases.min().map(|ms| ms - ms / HEARTBEATS_PER_SHORT_LEASE);
+        if early_ms.is_some_and(|ms| is_silent_for(ms.max(limit_ms / 2))) {
+            self.quorum.paused_until = now;
         }
     }
 
@@ -503,6 +515,7 @@ impl Machine {
             }
             if response.promise_ms > 0 {
                 tracker.renewed = now;
+                response.unrefused_ms = now.since(self.quorum.voter.refused_until(node));
             }
         }
         tracker.replies.push_back((heartbeat.number, now));
@@ -588,6 +601,7 @@ impl Machine {
         }
         let (number, ms) = (response.number, response.promise_ms);
         self.quorum.holder.record_grant(from, number, sent_at, ms);
+        self.record_unrefused(now, from, sent_at, response.unrefused_ms);
         self.recompute_lease(now);
         let Some(detector) = &mut self.quorum.detector else {
             return;
@@ -609,6 +623,16 @@ impl Machine {
                 tracker.update_policy(policy, now.minus(ago_ms));
             }
         }
+    }
+
+    fn record_unrefused(&mut self, now: Mono, voter: NodeId, sent_at: Mono, ms: u64) {
+        let (voter_config, _) = self.lease_voters();
+        (self.quorum.unrefused).record(now, voter_config, voter, sent_at, ms);
+    }
+
+    /// Returns the time from which no majority has refused this node, up to its last renewal.
+    pub(super) fn unrefused_since(&self) -> Option<Mono> {
+        (self.quorum.unrefused).start(self.lease_voters(), self.renewed_at)
     }
 
     /// Recomputes the lease from the promises of all voters.
@@ -707,6 +731,9 @@ impl Machine {
         self.quorum
             .holder
             .record_grant(self.me, heartbeat.number, now, ms);
+        let refused_until = self.quorum.voter.refused_until(self.me);
+        let unrefused_ms = if ms > 0 { now.since(refused_until) } else { 0 };
+        self.record_unrefused(now, self.me, now, unrefused_ms);
         self.recompute_lease(now);
         let suspects = heartbeat.suspects.iter().map(|(node, _)| node);
         for node in heartbeat.doubts.iter().chain(suspects) {

@@ -58,6 +58,7 @@
 
 mod holder;
 mod refusals;
+pub(super) mod support;
 mod voter;
 mod voter_record;
 

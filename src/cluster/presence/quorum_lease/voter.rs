@@ -110,6 +110,13 @@ impl Voter {
         }
     }
 
+    /// Returns when this voter's last refusal of a node ends or ended, including one that an
+    /// earlier daemon may have made.
+    pub(crate) fn refused_until(&self, node: NodeId) -> Mono {
+        let own = self.nodes.get(&node).map(|issued| issued.refused_until);
+        own.unwrap_or_default().max(self.startup_wait_until)
+    }
+
     /// Returns the time at which this voter's last promise to a node ends or ended.
     pub(crate) fn granted_until(&self, node: NodeId) -> Mono {
         let issued = self.nodes.get(&node).map(|issued| issued.promised_until);

@@ -521,13 +521,13 @@ pub const OPTIONS: &[ClusterOption] = &[
     )),
     without_default(option(
         "address-lease",
-        Kind::DurationBetween(200, 8_000),
+        Kind::DurationBetween(100, 8_000),
         "",
         Systole,
         "How long an independent IP address answers after its node last reached a majority. If \
          set, another node takes over as soon as that time has passed, and with `requires=quorum` does not \
          wait for fencing. Needs a kernel with nftables, and is \
-         limited to the short lease of the timing profile",
+         limited to the short lease of the timing profile. Less than 200ms applies only with the fast profile",
     )),
     without_default(option(
         "level-limit",

@@ -232,7 +232,27 @@ fn an_address_is_removed_once_when_its_short_lease_lapses_and_services_stay() {
 }
 
 #[test]
-fn late_renewal_opens_the_gate_only_after_the_address_is_gone() {
+fn late_renewal_opens_the_gate_if_its_proof_covers_the_whole_gap() {
+    for (from, to, opens) in [(800, 3_000, true), (801, 3_000, false), (0, 2_999, false)] {
+        let gated = step("vip", LeaseExpiryAction::Stop, 350, Some(250));
+        let mut state = state_after([gated, may_run("vip")]);
+        state.may_suspend = true;
+        assert_eq!(state.decide(Mono(2_900)), GuardDecision::Wait(Mono(5_500)));
+        state.handle_message(Mono(3_000), GuardMessage::Renewed(9_000, 3_000));
+        state.handle_message(Mono(3_000), GuardMessage::Unrefused(from, to));
+        assert_eq!(
+            state.gate_target().expect("a gate").open_until > Mono(3_000),
+            opens
+        );
+        assert_eq!(
+            state.decide(Mono(3_500)) == GuardDecision::RemoveAddresses,
+            !opens
+        );
+    }
+}
+
+#[test]
+fn late_renewal_without_proof_opens_the_gate_only_after_the_address_is_gone() {
     let renewed_at = |now| {
         let gated = step("vip", LeaseExpiryAction::Stop, 350, Some(250));
         let mut state = state_after([gated, may_run("vip")]);

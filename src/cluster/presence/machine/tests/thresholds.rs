@@ -23,16 +23,49 @@ fn short_lease_of_2(ms: u64) -> Event {
     Event::ShortLeases([(NodeId(2), lease)].into())
 }
 
+fn first_lapse_of_2(w: &World) -> Option<Mono> {
+    let mut own = w.log.iter().filter(|it| it.1 == 2);
+    Some(
+        own.find(|it| matches!(it.2, Effect::ShortLeaseLapsed(_)))?
+            .0,
+    )
+}
+
+#[test]
+fn late_renewal_proves_that_nothing_was_released_only_if_that_is_so() {
+    for (isolated, is_released) in [(&[2][..], true), (&[1, 2, 3], false)] {
+        for gap_ms in (300..4_000).step_by(173) {
+            let mut w = settled();
+            (1..=3).for_each(|id| w.step(id, short_lease_of_2(250)));
+            w.run(1_000 + gap_ms % 100);
+            isolated.iter().for_each(|id| w.isolate(*id));
+            w.run(gap_ms);
+            let heard = w.nodes[1].snapshot(w.now).heard;
+            w.cut.clear();
+            w.run(1_000);
+            let lease = w.nodes[1].snapshot(w.now);
+            assert!(first_lapse_of_2(&w).is_some() && lease.heard > heard);
+            let has_proof = lease.unrefused_since.is_some_and(|it| it <= heard);
+            let has_ended = w.when(1, &Effect::AddressesEnded).is_some();
+            assert_eq!(
+                (has_ended, has_proof),
+                (is_released, !is_released),
+                "{gap_ms}"
+            );
+        }
+    }
+}
+
 #[test]
 fn leader_reports_the_end_of_a_shorter_lease_once_and_after_its_holder() {
     let mut w = settled();
     (1..=3).for_each(|id| w.step(id, short_lease_of_2(250)));
     w.run(2_000);
-    assert_eq!(w.when(2, &Effect::ShortLeaseLapsed), None);
+    assert_eq!(first_lapse_of_2(&w), None);
     let cut_at = w.now;
     w.isolate(2);
     w.run(2_000);
-    let lapsed = w.when(2, &Effect::ShortLeaseLapsed).expect("a lapse");
+    let lapsed = first_lapse_of_2(&w).expect("a lapse");
     let ended = w.when(1, &Effect::AddressesEnded).expect("a proof");
     assert!(lapsed < ended && ended <= cut_at.plus(280), "{ended:?}");
     let reports = w.log.iter().filter(|it| it.2 == Effect::AddressesEnded);
@@ -143,8 +176,9 @@ fn the_leader_proves_the_end_of_a_short_lease_only_after_the_node_has_seen_it() 
     w.step(1, short_lease_of_2(T.lease_ms));
     w.isolate(2);
     w.run(1_500);
-    let is_lapse =
-        |(_, id, effect): &&(Mono, u32, Effect)| *id == 2 && *effect == Effect::ShortLeaseLapsed;
+    let is_lapse = |(_, id, effect): &&(Mono, u32, Effect)| {
+        *id == 2 && matches!(effect, Effect::ShortLeaseLapsed(_))
+    };
     let (seen, ..) = w.log.iter().find(is_lapse).expect("the node noticed");
     let proof = w.nodes[0].snapshot(w.now).lapses[0];
     let proven = proof

@@ -1,0 +1,114 @@
+//! What a node does with its independent IP addresses when their short lease ends.
+//!
+//! A gated address is only suspended, because the kernel keeps it silent. It resumes if the next
+//! renewal proves that no leader has released it. Every other address is stopped.
+
+use tracing::Level;
+
+use super::{Effect, Machine, Now};
+use crate::clock::Mono;
+use crate::executor::Event;
+use crate::presence::Timing;
+use crate::terms::RscId;
+
+/// Suspended addresses are stopped this long before the run lease ends. The guard kills a daemon
+/// that still has addresses then.
+const STOP_MARGIN_MS: u64 = 1_000;
+
+/// Returns the shortest lease that outlasts the interval between heartbeats before they speed up.
+pub(super) fn min_address_lease_ms(timing: &Timing) -> u64 {
+    2 * timing.renew_ms.min(Timing::NORMAL.renew_ms)
+}
+
+fn has_time_to_wait(now: &Now) -> bool {
+    now.presence.held && now.presence.until.since(now.mono) > STOP_MARGIN_MS
+}
+
+fn warn_of_expiry(action: &str, addresses: &[RscId]) -> Effect {
+    let names: Vec<&str> = addresses.iter().map(RscId::as_str).collect();
+    let text = format!(
+        "the short lease for independent IP addresses has expired: {action} {}",
+        names.join(", ")
+    );
+    Effect::Say(Level::WARN, text)
+}
+
+impl Machine {
+    /// Handles the end of the short lease that was last renewed at `heard`. The leader may be
+    /// moving the addresses now, although the run lease is still valid.
+    pub(super) fn on_short_lease_expired(
+        &mut self,
+        now: &Now,
+        heard: Mono,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.end_addresses(now, heard, |_| true, effects);
+    }
+
+    /// Runs on every tick, because an address may have been started since the lease expired.
+    pub(super) fn check_short_lease(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        self.resolve_suspension(now, effects);
+        let heard = now.presence.heard;
+        let unrenewed_ms = now.mono.since(heard);
+        if now.presence.held && unrenewed_ms > min_address_lease_ms(&self.settings.timing) {
+            self.end_addresses(now, heard, |lease_ms| lease_ms < unrenewed_ms, effects);
+        }
+    }
+
+    fn resolve_suspension(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        let Some(takeover) = &mut self.takeover else {
+            return;
+        };
+        let may_wait = takeover.has_gate && has_time_to_wait(now);
+        let is_over = |after: &mut Mono| now.presence.heard > *after || !may_wait;
+        let Some(after) = takeover.suspended_after.take_if(is_over) else {
+            return;
+        };
+        let is_unreleased = now.presence.unrefused_since.is_some_and(|it| it <= after);
+        let (text, event) = match may_wait && is_unreleased {
+            true => (
+                "the short lease was renewed: the suspended IP addresses answer again",
+                Event::Resume,
+            ),
+            false => (
+                "stopping the suspended IP addresses: another node may have taken them over",
+                Event::StopSuspended,
+            ),
+        };
+        effects.extend([
+            Effect::Say(Level::WARN, text.into()),
+            Effect::Executor(event),
+        ]);
+    }
+
+    /// Suspends or stops the addresses with a short lease whose length meets `has_expired`.
+    fn end_addresses(
+        &mut self,
+        now: &Now,
+        heard: Mono,
+        has_expired: impl Fn(u64) -> bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        let keeps_running = self.keeps_running_without_lease(now);
+        let Some(takeover) = self.takeover.as_mut().filter(|_| !keeps_running) else {
+            return;
+        };
+        let may_wait = takeover.has_gate && has_time_to_wait(now);
+        let [suspended, stopped] = [true, false].map(|waits| {
+            takeover.planner.local_resources_where(|it| {
+                it.short_lease_ms.is_some_and(&has_expired) && (it.is_gated && may_wait) == waits
+            })
+        });
+        if !suspended.is_empty() {
+            if takeover.suspended_after.is_none() {
+                takeover.suspended_after = Some(heard);
+                effects.push(warn_of_expiry("suspending", &suspended));
+            }
+            effects.push(Effect::Executor(Event::Suspend(suspended)));
+        }
+        if !stopped.is_empty() {
+            effects.push(warn_of_expiry("stopping", &stopped));
+            effects.push(Effect::Executor(Event::StopNow(stopped)));
+        }
+    }
+}
