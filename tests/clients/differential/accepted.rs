@@ -317,11 +317,52 @@ const ACCEPTED: &[Accepted] = &[
             let fact = |kind, subject| context.facts[1].get(&Key::new(kind, subject));
             let is_absent = fact(Kind::Node, host).is_none_or(|state| state != "running");
             let is_unproven = fact(Kind::Unclean, host).is_some();
+            let is_set_now = matches!(&context.step.event, Event::Command { line, .. }
+                if line.contains(&format!("--node {host} --lifetime reboot --name {} ", it.key.name)));
+            let was_absent_with_it = context.before.is_some_and(|facts| {
+                let state = facts.get(&Key::new(Kind::Node, host));
+                facts.contains_key(&it.key)
+                    && state.is_none_or(|state| state != "running")
+                    && !facts.contains_key(&Key::new(Kind::Unclean, host))
+            });
             it.key.kind == Kind::Attribute
                 && it.key.subject != host
                 && it.pacemaker.is_none()
                 && is_absent
-                && (it.key.name == "shutdown" || is_unproven)
+                && (it.key.name == "shutdown" || is_unproven || is_set_now || was_absent_with_it)
+        },
+    },
+    Accepted {
+        topic: "Notification of a fenced group",
+        names: &[
+            "OCF_RESKEY_CRM_meta_notify_stop_resource",
+            "OCF_RESKEY_CRM_meta_notify_stop_uname",
+        ],
+        applies: |it, context| {
+            let (theirs, ours) = it.values();
+            context.has_fencing()
+                && it.key.call.ends_with(":post-stop")
+                && theirs.is_some_and(|member| words(ours).contains(&member))
+        },
+    },
+    Accepted {
+        topic: "Reload after a probe",
+        names: &[],
+        applies: |it, context| {
+            let Event::Command { line, .. } = &context.step.event else {
+                return false;
+            };
+            let (theirs, ours) = it.values();
+            let theirs = theirs.unwrap_or_default();
+            line.contains("--set-parameter soft")
+                && primitives_in(&it.key.subject)
+                    .iter()
+                    .all(|id| primitives_in(line).contains(id))
+                && match it.key.kind {
+                    Kind::Calls => ours == Some(&theirs.replace("stop start", "reload-agent")),
+                    Kind::Order => ours.is_none(),
+                    _ => false,
+                }
         },
     },
 ];
