@@ -98,6 +98,10 @@ impl GateProgress {
         if verification.is_some() {
             return;
         }
+        // Our own transaction advances the generation by one, and needs no verification.
+        if has_succeeded && matches!(&self.running, Some(Job::Cover(it)) if !it.is_empty()) {
+            self.verified.0 = self.verified.0.map(|it| it.wrapping_add(1));
+        }
         self.retry_at = (!has_succeeded).then(|| now.plus(RETRY_DELAY_MS));
         self.covered = match self.running.take().filter(|_| has_succeeded) {
             Some(Job::Install(addresses) | Job::Cover(addresses)) => Some(addresses),

@@ -7,12 +7,12 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use netlink_packet_core::{
-    NLM_F_APPEND, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, NetlinkMessage,
-    NetlinkPayload,
+    NLA_HEADER_SIZE, NLM_F_APPEND, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE,
+    NLMSG_ERROR, NetlinkMessage, NetlinkPayload, NlasIterator,
 };
 use netlink_packet_netfilter::nftables::{
-    GenAttribute, GenMessage, ListAttribute, NfTablesMessage, SetElementAttribute, SetElementList,
-    SetElementMessage, TableAttribute, TableMessage,
+    GenAttribute, GenMessage, NfTablesMessage, SetElementList, SetElementMessage, TableAttribute,
+    TableMessage,
 };
 use netlink_packet_netfilter::none::ControlMessage;
 use netlink_packet_netfilter::{
@@ -28,6 +28,11 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 /// The largest datagram of a netlink dump.
 const MAX_RESPONSE_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 16;
+const NFTA_SET_ELEM_LIST_ELEMENTS: u16 = 3;
+const NFTA_LIST_ELEM: u16 = 1;
+const NFTA_SET_ELEM_KEY: u16 = 1;
+const NFTA_SET_ELEM_EXPIRATION: u16 = 5;
+const NFTA_DATA_VALUE: u16 = 1;
 
 /// One change within a transaction. It is encoded at once, because the guard's allocator would keep
 /// the memory of hundreds of message trees.
@@ -48,6 +53,35 @@ impl Change {
             bytes: encode(family, message, flags),
         }
     }
+}
+
+/// An element of a set.
+#[derive(Debug)]
+pub(crate) struct SetElement {
+    pub(crate) key: Vec<u8>,
+    pub(crate) expires: bool,
+}
+
+impl SetElement {
+    fn parse(attributes: &[u8]) -> Self {
+        let mut keys =
+            values(attributes, NFTA_SET_ELEM_KEY).flat_map(|it| values(it, NFTA_DATA_VALUE));
+        Self {
+            key: keys.next().unwrap_or_default().to_vec(),
+            expires: values(attributes, NFTA_SET_ELEM_EXPIRATION)
+                .next()
+                .is_some(),
+        }
+    }
+}
+
+/// Returns the values of the netlink attributes of one kind.
+fn values(attributes: &[u8], kind: u16) -> impl Iterator<Item = &[u8]> {
+    let all = NlasIterator::new(attributes).map_while(Result::ok);
+    all.filter(move |it| it.kind() == kind).filter_map(|it| {
+        let end = usize::from(it.length());
+        it.into_inner().get(NLA_HEADER_SIZE..end)
+    })
 }
 
 /// A netlink socket for nftables, for one caller at a time.
@@ -123,27 +157,19 @@ impl NfTables {
         family: Family,
         table: &str,
         set: &str,
-    ) -> io::Result<Vec<Vec<SetElementAttribute>>> {
+    ) -> io::Result<Vec<SetElement>> {
         let attributes = vec![
             SetElementList::Table(table.into()),
             SetElementList::Set(set.into()),
         ];
         let request = NfTablesMessage::GetSetElement(SetElementMessage { attributes });
-        let mut elements = Vec::new();
-        for bytes in self.exchange(&encode(family, request, NLM_F_DUMP))? {
-            let NfTablesMessage::NewSetElement(message) = decode(&bytes)? else {
-                continue;
-            };
-            for attribute in message.attributes {
-                if let SetElementList::Elements(list) = attribute {
-                    elements.extend(list.into_iter().filter_map(|it| match it {
-                        ListAttribute::Element(element) => Some(element),
-                        _ => None,
-                    }));
-                }
-            }
-        }
-        Ok(elements)
+        // The netlink library's parser needs seconds for a thousand elements.
+        let messages = self.query(family, request)?;
+        let lists = messages
+            .iter()
+            .flat_map(|it| values(it, NFTA_SET_ELEM_LIST_ELEMENTS));
+        let elements = lists.flat_map(|it| values(it, NFTA_LIST_ELEM));
+        Ok(elements.map(SetElement::parse).collect())
     }
 
     /// Returns the messages of the response, or its first error.

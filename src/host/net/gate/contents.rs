@@ -7,8 +7,7 @@ use std::net::IpAddr;
 
 use netlink_packet_netfilter::NetfilterProtoFamily as Family;
 use netlink_packet_netfilter::nftables::{
-    DataAttribute, NfTablesMessage, RuleAttribute, RuleMessage, SetElementAttribute,
-    TableAttribute, TableMessage,
+    NfTablesMessage, RuleAttribute, RuleMessage, TableAttribute, TableMessage,
 };
 
 use super::rules::{IPV4, IPV6, OPEN};
@@ -50,12 +49,10 @@ impl Contents {
             (table, rules).hash(&mut hasher);
             for set in sets {
                 let elements = netlink.elements(family, name, set.name)?;
-                addresses.extend(elements.iter().flatten().filter_map(address_in));
+                addresses.extend(elements.iter().filter_map(|it| parse_address(&it.key)));
             }
-            for timer in netlink.elements(family, name, OPEN.name)? {
-                let expires = |it| matches!(it, SetElementAttribute::Expiration(_));
-                contents.timers.push(timer.into_iter().any(expires));
-            }
+            let timers = netlink.elements(family, name, OPEN.name)?;
+            contents.timers.extend(timers.iter().map(|it| it.expires));
         }
         contents.digest = hasher.finish();
         Ok(contents)
@@ -68,11 +65,7 @@ impl Contents {
     }
 }
 
-fn address_in(attribute: &SetElementAttribute) -> Option<IpAddr> {
-    let SetElementAttribute::Key(DataAttribute::Value(key)) = attribute else {
-        return None;
-    };
-    let ipv4 = <[u8; 4]>::try_from(key.as_slice()).map(IpAddr::from);
-    ipv4.or(<[u8; 16]>::try_from(key.as_slice()).map(IpAddr::from))
-        .ok()
+fn parse_address(key: &[u8]) -> Option<IpAddr> {
+    let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
+    ipv4.or(<[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
 }
