@@ -204,7 +204,9 @@ impl Machine {
                 let lapsed = self
                     .peer_short_lease_expiry(id, detector)
                     .is_some_and(|at| at <= now);
-                lapsed.then(|| agreed(self.short_lease_ms(id)))
+                // After this node's own isolation, the peer gets time to be heard again.
+                let is_overdue = now >= self.suspect_at(id, detector);
+                (lapsed && is_overdue).then(|| agreed(self.short_lease_ms(id)))
             }
             PeerState::Lost { .. } | PeerState::Expired => {
                 let is_settled = self.loss_ms == 0

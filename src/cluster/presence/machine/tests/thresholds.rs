@@ -57,6 +57,29 @@ fn late_renewal_proves_that_nothing_was_released_only_if_that_is_so() {
 }
 
 #[test]
+fn holder_that_was_suspected_before_the_whole_network_failed_is_not_refused_on_its_return() {
+    for gap_ms in (1_000..4_000).step_by(173) {
+        let mut w = settled();
+        (1..=3).for_each(|id| w.step(id, short_lease_of_2(900)));
+        w.run(1_000);
+        w.isolate(2);
+        w.run(150);
+        w.isolate(3);
+        w.run(gap_ms);
+        let heard = w.nodes[1].snapshot(w.now).heard;
+        w.cut.clear();
+        w.run(300);
+        let lease = w.nodes[1].snapshot(w.now);
+        assert_eq!(w.when(1, &Effect::AddressesEnded), None, "{gap_ms}");
+        assert!(lease.heard > heard, "{gap_ms}");
+        assert!(
+            lease.unrefused_since.is_some_and(|it| it <= heard),
+            "{gap_ms}"
+        );
+    }
+}
+
+#[test]
 fn leader_reports_the_end_of_a_shorter_lease_once_and_after_its_holder() {
     let mut w = settled();
     (1..=3).for_each(|id| w.step(id, short_lease_of_2(250)));
