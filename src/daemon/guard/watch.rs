@@ -51,6 +51,9 @@ pub(crate) struct GuardState {
     is_removed: bool,
     /// Whether the gate works and a daemon is connected, so that addresses may wait for a renewal.
     pub(crate) may_suspend: bool,
+    /// Changes of the plan that wait for the end of an address's suspension. They could lift the
+    /// gate after another node has taken over.
+    deferred_steps: BTreeMap<RscId, Option<StopStep>>,
     /// Whether a new guard takes over when the daemon signs off.
     pub(super) has_successor: bool,
 }
@@ -133,8 +136,7 @@ impl GuardState {
         let changed = match &message {
             GuardMessage::MayRun(StopCall { rsc, .. })
             | GuardMessage::Gone(rsc)
-            | GuardMessage::Promoted(rsc, _)
-            | GuardMessage::Step(rsc, _) => Some(rsc.clone()),
+            | GuardMessage::Promoted(rsc, _) => Some(rsc.clone()),
             _ => None,
         };
         match message {
@@ -171,12 +173,7 @@ impl GuardState {
             }
             GuardMessage::Promoted(rsc, true) => drop(self.promoted.insert(rsc)),
             GuardMessage::Promoted(rsc, false) => drop(self.promoted.remove(&rsc)),
-            GuardMessage::Step(rsc, Some(step)) => {
-                let earlier = self.plan.get(&rsc);
-                let step = step.merged_after(earlier);
-                self.plan.insert(rsc, step);
-            }
-            GuardMessage::Step(rsc, None) => drop(self.plan.remove(&rsc)),
+            GuardMessage::Step(rsc, step) => drop(self.deferred_steps.insert(rsc, step)),
             GuardMessage::Health
             | GuardMessage::Gate
             | GuardMessage::GateChanging
@@ -185,7 +182,32 @@ impl GuardState {
             GuardMessage::Bye => return true,
         }
         changed.iter().for_each(|rsc| self.update_short_leased(rsc));
+        self.apply_deferred_steps(now);
         false
+    }
+
+    fn apply_deferred_steps(&mut self, now: Mono) {
+        for (rsc, step) in std::mem::take(&mut self.deferred_steps) {
+            if self
+                .short_leased
+                .get(&rsc)
+                .is_some_and(|it| self.is_suspended(now, it))
+            {
+                self.deferred_steps.insert(rsc, step);
+                continue;
+            }
+            let earlier = self.plan.remove(&rsc);
+            self.plan
+                .extend(step.map(|it| (rsc.clone(), it.merged_after(earlier.as_ref()))));
+            self.update_short_leased(&rsc);
+        }
+    }
+
+    /// Whether an address is still configured behind the closed gate.
+    fn is_suspended(&self, now: Mono, address: &ShortLeased) -> bool {
+        let has_ended = self.short_lease_start().plus(address.lease_ms) <= now;
+        let is_gated = address.commitment.is_gated && !self.keep && self.heard != Mono(0);
+        self.may_suspend && is_gated && has_ended && !self.is_removed
     }
 
     /// Updates the entries of a resource and of its instances.
@@ -266,7 +288,12 @@ impl GuardState {
     }
 
     fn update_lease(&mut self, now: Mono, lease: Lease) {
-        self.keep = lease.keep;
+        // `keep` lifts the gate too. The daemon repeats it on every tick.
+        self.keep = lease.keep
+            && !self
+                .short_leased
+                .values()
+                .any(|it| self.is_suspended(now, it));
         self.is_daemon_new = lease.until == 0;
         self.renew(now, Mono(lease.heard));
         // A restarted daemon has no lease yet; its predecessor's lease still applies.

@@ -252,6 +252,33 @@ fn late_renewal_opens_the_gate_if_its_proof_covers_the_whole_gap() {
 }
 
 #[test]
+fn configuration_change_lifts_the_gate_only_after_the_suspension() {
+    let keep = || {
+        GuardMessage::Lease(Lease {
+            until: 9_000,
+            stop_by: 9_500,
+            keep: true,
+            heard: 3_000,
+        })
+    };
+    for change in [GuardMessage::Step("vip".into(), None), keep()] {
+        let gated = step("vip", LeaseExpiryAction::Stop, 350, Some(250));
+        let mut state = state_after([gated, may_run("vip")]);
+        state.may_suspend = true;
+        let closed = state.gate_target();
+        state.handle_message(Mono(3_000), change.clone());
+        state.handle_message(Mono(3_000), GuardMessage::Renewed(9_000, 3_000));
+        assert_eq!(state.gate_target(), closed, "{change:?}");
+        state.handle_message(Mono(3_001), GuardMessage::Unrefused(0, 3_000));
+        // The daemon repeats its lease, but not its plan.
+        if change == keep() {
+            state.handle_message(Mono(3_100), keep());
+        }
+        assert!(state.gate_target().is_none_or(|it| it.addresses.is_empty()));
+    }
+}
+
+#[test]
 fn late_renewal_without_proof_opens_the_gate_only_after_the_address_is_gone() {
     let renewed_at = |now| {
         let gated = step("vip", LeaseExpiryAction::Stop, 350, Some(250));
