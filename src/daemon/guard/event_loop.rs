@@ -93,7 +93,7 @@ pub(super) fn serve(
         }
         let now = Mono::now();
         let gate_status = gate.as_ref().map(Gate::status).unwrap_or_default();
-        state.may_suspend = gate_status.is_ready && !daemons.is_empty();
+        state.may_suspend = gate_status.is_intact && !daemons.is_empty();
         if let Some(watchdog) = &mut watchdog {
             watchdog.process_disk_polls(now);
         }

@@ -92,6 +92,10 @@ impl GateProgress {
         self.running.clone()
     }
 
+    fn is_intact(&self) -> bool {
+        self.is_ready && !matches!(self.running, Some(Job::Install(_)))
+    }
+
     fn finish_job(&mut self, now: Mono, has_succeeded: bool) {
         let verification = self.running.take_if(|it| matches!(it, Job::Verify { .. }));
         self.is_damaged = verification.is_some() && !has_succeeded;
@@ -147,6 +151,8 @@ pub(super) struct GateStatus {
     pub(super) is_ready: bool,
     /// Whether the tables lag behind the guard's state.
     pub(super) is_changing: bool,
+    /// Whether the gate is ready and needs no repair, which another program's transaction may block.
+    pub(super) is_intact: bool,
 }
 
 /// The guard's side of the gate.
@@ -222,6 +228,7 @@ impl Gate {
     pub(super) fn status(&self) -> GateStatus {
         GateStatus {
             is_ready: self.progress.is_ready,
+            is_intact: self.progress.is_intact(),
             is_changing: self.progress.running.is_some(),
         }
     }
@@ -340,6 +347,16 @@ mod tests {
         assert_eq!(progress.next_renewal_ms(now, None), Some(MAX_OPEN_MS));
         assert_eq!(progress.next_renewal_ms(now, Some(&target())), Some(0));
         assert_eq!(progress.next_renewal_ms(now, Some(&target())), None);
+    }
+
+    #[test]
+    fn gate_is_not_intact_until_its_repair_has_finished() {
+        let mut progress = GateProgress::default();
+        converge(&mut progress, false, &target());
+        progress.next_job(Mono(0), false, Some(&target()));
+        assert!(!progress.is_intact());
+        progress.finish_job(Mono(0), true);
+        assert!(progress.is_intact());
     }
 
     #[test]
