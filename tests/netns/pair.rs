@@ -478,12 +478,25 @@ fn gains_a_witness() {
         "{status}"
     );
 
-    // An isolated master now releases the address before the other host takes it.
-    let overlaps = lab.overlaps(VIP);
+    // An isolated master is now silent before the other host takes over, although the address may
+    // stay configured behind its gate. No client reaches that host, so it has to probe itself.
+    let answers = || {
+        let connect = format!("timeout 1 bash -c ': </dev/tcp/{VIP}/9' 2>&1; true");
+        crate::balance::shell(&lab, "host1", &connect).contains("Connection refused")
+    };
+    let holds = |host: &str| lab.holders(VIP).iter().any(|it| it == host);
+    assert!(answers());
     pair.expect("the master is isolated", "host2", 30_000.0, || {
         assert!(lab.block_inbound("host1", true));
+        pair.nodes
+            .wait("the takeover", 30_000, || holds("host2"))
+            .unwrap();
+        let is_removed = || {
+            assert!(!answers(), "both hosts answer");
+            !holds("host1")
+        };
+        pair.nodes.wait("the removal", 30_000, is_removed).unwrap();
     });
-    assert_eq!(lab.overlaps(VIP), overlaps);
 }
 
 /// An import into two nodes without a third vote succeeds, as in earlier releases, but warns.
