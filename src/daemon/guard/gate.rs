@@ -24,6 +24,19 @@ const MAX_RENEWAL_MS: u64 = 2;
 const TIMER_SLACK_MS: u64 = 20;
 /// Delay before the tables are installed again after a transaction has failed.
 const RETRY_DELAY_MS: u64 = 10_000;
+/// After this many failures in a row to read the tables, other nodes must not rely on the gate.
+const MAX_READ_FAILURES: u32 = 3;
+/// Interval between the attempts after that.
+const READ_RETRY_DELAY_MS: u64 = 1_000;
+
+/// The result of a [`Job`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum JobResult {
+    Succeeded,
+    Failed,
+    /// A verification could not read the tables.
+    Unreadable,
+}
 
 /// A task of the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,6 +69,8 @@ struct GateProgress {
     /// The rule set's generation at the last verification, and the time of that.
     verified: (Option<u32>, Mono),
     is_damaged: bool,
+    /// Verifications in a row that could not read the tables.
+    read_failures: u32,
 }
 
 impl GateProgress {
@@ -85,7 +100,7 @@ impl GateProgress {
         let is_settled = is_closed || self.renewed_until > now;
         let addresses = self.covered.as_ref().filter(|_| is_due && is_settled)?;
         let (before, _) = std::mem::replace(&mut self.verified, (generation(), now));
-        self.running = (before != self.verified.0).then(|| Job::Verify {
+        self.running = (before.is_none() || before != self.verified.0).then(|| Job::Verify {
             addresses: addresses.clone(),
             is_closed,
         });
@@ -93,13 +108,29 @@ impl GateProgress {
     }
 
     fn is_intact(&self) -> bool {
-        self.is_ready && !matches!(self.running, Some(Job::Install(_)))
+        self.is_ready && self.read_failures == 0 && !matches!(self.running, Some(Job::Install(_)))
     }
 
-    fn finish_job(&mut self, now: Mono, has_succeeded: bool) {
+    fn is_reliable(&self) -> bool {
+        self.is_ready && self.read_failures < MAX_READ_FAILURES
+    }
+
+    fn finish_job(&mut self, now: Mono, result: JobResult) {
+        let has_succeeded = result == JobResult::Succeeded;
         let verification = self.running.take_if(|it| matches!(it, Job::Verify { .. }));
-        self.is_damaged = verification.is_some() && !has_succeeded;
+        self.is_damaged = verification.is_some() && result == JobResult::Failed;
+        if result == JobResult::Unreadable {
+            self.read_failures = self.read_failures.saturating_add(1);
+            let delay_ms = if self.is_reliable() {
+                0
+            } else {
+                READ_RETRY_DELAY_MS
+            };
+            self.verified = (None, now.plus(delay_ms));
+            return;
+        }
         if verification.is_some() {
+            self.read_failures = 0;
             return;
         }
         // Our own transaction advances the generation by one, and needs no verification.
@@ -160,7 +191,7 @@ pub(super) struct GateStatus {
 pub(super) struct Gate {
     timer: GateTimer,
     jobs: Sender<Job>,
-    results: Receiver<bool>,
+    results: Receiver<JobResult>,
     progress: GateProgress,
 }
 
@@ -192,8 +223,10 @@ impl Gate {
             return;
         }
         match self.results.try_recv() {
-            Ok(has_succeeded) => self.progress.finish_job(Mono::now(), has_succeeded),
-            Err(TryRecvError::Disconnected) => self.progress.finish_job(Mono::now(), false),
+            Ok(result) => self.progress.finish_job(Mono::now(), result),
+            Err(TryRecvError::Disconnected) => {
+                self.progress.finish_job(Mono::now(), JobResult::Failed)
+            }
             Err(TryRecvError::Empty) => {}
         }
         let (exists, now) = (self.renew(target), Mono::now());
@@ -227,7 +260,7 @@ impl Gate {
 
     pub(super) fn status(&self) -> GateStatus {
         GateStatus {
-            is_ready: self.progress.is_ready,
+            is_ready: self.progress.is_reliable(),
             is_intact: self.progress.is_intact(),
             is_changing: self.progress.running.is_some(),
         }
@@ -243,36 +276,43 @@ impl Gate {
     }
 }
 
-fn run_jobs(mut control: GateControl, jobs: &Receiver<Job>, results: &Sender<bool>) {
+fn run_jobs(mut control: GateControl, jobs: &Receiver<Job>, results: &Sender<JobResult>) {
     let mut last_error = None;
     for job in jobs {
-        let result = match &job {
-            Job::Install(addresses) => control.install(addresses),
-            Job::Cover(addresses) => control.cover(addresses),
-            Job::Remove => control.remove(),
+        let succeeded = |()| JobResult::Succeeded;
+        let (result, on_error) = match &job {
+            Job::Install(addresses) => {
+                (control.install(addresses).map(succeeded), JobResult::Failed)
+            }
+            Job::Cover(addresses) => (control.cover(addresses).map(succeeded), JobResult::Failed),
+            Job::Remove => (control.remove().map(succeeded), JobResult::Failed),
             Job::Verify {
                 addresses,
                 is_closed,
             } => {
-                let is_damaged = control.is_damaged(addresses, *is_closed).unwrap_or(false);
-                let _ = results.send(!is_damaged);
-                if is_damaged {
-                    tracing::warn!(
-                        "another program has changed the address gate's tables: restoring them"
-                    );
-                }
-                continue;
+                let is_damaged = control.is_damaged(addresses, *is_closed);
+                let judge = |it| {
+                    if it {
+                        JobResult::Failed
+                    } else {
+                        JobResult::Succeeded
+                    }
+                };
+                (is_damaged.map(judge), JobResult::Unreadable)
             }
         };
+        let _ = results.send(*result.as_ref().unwrap_or(&on_error));
+        if matches!(result, Ok(JobResult::Failed)) {
+            tracing::warn!("another program has changed the address gate's tables: restoring them");
+        }
         let error = result.err().map(|e| e.to_string());
         if let Some(e) = error.as_ref().filter(|_| error != last_error) {
             tracing::warn!(
                 error = %e,
-                "failed to update the address gate: {e}; until that works, only the daemon or \
-                 the guard can end an independent address"
+                "failed to update or check the address gate: {e}; until that works, only the \
+                 daemon or the guard can end an independent address"
             );
         }
-        let _ = results.send(error.is_none());
         last_error = error;
     }
 }
@@ -293,7 +333,7 @@ mod tests {
     fn converge(progress: &mut GateProgress, mut exists: bool, target: &GateTarget) -> Vec<Job> {
         let mut jobs = Vec::new();
         while let Some(job) = progress.next_job(Mono(20_000), exists, Some(target)) {
-            progress.finish_job(Mono(20_000), true);
+            progress.finish_job(Mono(20_000), JobResult::Succeeded);
             jobs.push(job);
             exists = true;
         }
@@ -325,7 +365,7 @@ mod tests {
         let mut progress = GateProgress::default();
         converge(&mut progress, false, &target());
         progress.next_job(Mono(0), false, Some(&target()));
-        progress.finish_job(Mono(0), false);
+        progress.finish_job(Mono(0), JobResult::Failed);
         assert!(!progress.is_ready);
         assert_eq!(progress.next_job(Mono(1), true, Some(&target())), None);
         assert!(matches!(
@@ -355,15 +395,33 @@ mod tests {
         converge(&mut progress, false, &target());
         progress.next_job(Mono(0), false, Some(&target()));
         assert!(!progress.is_intact());
-        progress.finish_job(Mono(0), true);
+        progress.finish_job(Mono(0), JobResult::Succeeded);
         assert!(progress.is_intact());
+    }
+
+    #[test]
+    fn unreadable_tables_are_not_trusted_and_are_read_again() {
+        let mut progress = GateProgress::default();
+        converge(&mut progress, false, &target());
+        let mut verify = |ms, result| {
+            progress.next_verification(Mono(ms), || Some(7))?;
+            progress.finish_job(Mono(ms), result);
+            assert_eq!(progress.next_job(Mono(ms), true, Some(&target())), None);
+            Some((progress.is_intact(), progress.is_reliable()))
+        };
+        assert_eq!(verify(100, JobResult::Unreadable), Some((false, true)));
+        assert_eq!(verify(120, JobResult::Unreadable), Some((false, true)));
+        assert_eq!(verify(140, JobResult::Unreadable), Some((false, false)));
+        assert_eq!(verify(160, JobResult::Unreadable), None);
+        assert_eq!(verify(1_200, JobResult::Succeeded), Some((true, true)));
+        assert_eq!(verify(1_300, JobResult::Succeeded), None);
     }
 
     #[test]
     fn tables_that_are_not_needed_are_removed() {
         let mut progress = GateProgress::default();
         assert_eq!(progress.next_job(Mono(0), true, None), Some(Job::Remove));
-        progress.finish_job(Mono(0), true);
+        progress.finish_job(Mono(0), JobResult::Succeeded);
         assert_eq!(progress.next_job(Mono(0), false, None), None);
         assert!(progress.is_idle);
     }
