@@ -18,6 +18,8 @@ const JOB_POLL_MS: u64 = 1;
 /// Minimum interval between checks for changes by other programs. While the gate is closed, the
 /// guard wakes up for them.
 const VERIFY_INTERVAL_MS: u64 = 20;
+/// Interval between renewals and checks of a gate that covers no address.
+const EMPTY_GATE_INTERVAL_MS: u64 = 500;
 /// A renewal that took longer than this has set the timer too late.
 const MAX_RENEWAL_MS: u64 = 2;
 /// How long the kernel's timer may run after the end of a renewal.
@@ -74,6 +76,20 @@ struct GateProgress {
 }
 
 impl GateProgress {
+    fn covers_nothing(&self) -> bool {
+        self.covered.as_ref().is_some_and(BTreeSet::is_empty)
+    }
+
+    /// Whether the gate has nothing to enforce, and needs no renewal or check yet.
+    fn may_skip_update(&self, now: Mono, target: Option<&GateTarget>) -> bool {
+        let Some(target) = target else {
+            return self.is_idle;
+        };
+        let is_settled = self.running.is_none() && self.is_intact() && target.is_complete;
+        let is_fresh = self.renewed_until.since(now) > MAX_OPEN_MS - EMPTY_GATE_INTERVAL_MS;
+        is_settled && is_fresh && self.covers_nothing() && target.addresses.is_empty()
+    }
+
     /// Returns the time to set on the kernel's timer, or `None` to leave it expired.
     fn next_renewal_ms(&mut self, now: Mono, target: Option<&GateTarget>) -> Option<u64> {
         // Addresses that no longer depend on the lease may stay in the tables for a moment.
@@ -193,6 +209,8 @@ pub(super) struct Gate {
     jobs: Sender<Job>,
     results: Receiver<JobResult>,
     progress: GateProgress,
+    /// Whether the last update had nothing to do.
+    is_skipped: bool,
 }
 
 impl Gate {
@@ -213,13 +231,16 @@ impl Gate {
             jobs,
             results,
             progress: GateProgress::default(),
+            is_skipped: false,
         })
     }
 
     /// Renews the gate, and starts the next change of its tables. `None` means that this node
     /// needs no gate.
     pub(super) fn update(&mut self, target: Option<&GateTarget>) {
-        if self.progress.is_idle && target.is_none() {
+        let is_skipped = self.progress.may_skip_update(Mono::now(), target);
+        let was_skipped = std::mem::replace(&mut self.is_skipped, is_skipped);
+        if is_skipped {
             return;
         }
         match self.results.try_recv() {
@@ -230,8 +251,11 @@ impl Gate {
             Err(TryRecvError::Empty) => {}
         }
         let (exists, now) = (self.renew(target), Mono::now());
-        let job = self.progress.next_job(now, exists, target);
-        let generation = || self.timer.generation();
+        let mut generation = || self.timer.generation();
+        // The first address must not be added to tables that were damaged in the meantime.
+        let check =
+            (was_skipped && exists).then(|| self.progress.next_verification(now, &mut generation));
+        let job = (check.flatten()).or_else(|| self.progress.next_job(now, exists, target));
         if let Some(job) = job.or_else(|| self.progress.next_verification(now, generation)) {
             let _ = self.jobs.send(job);
         }
@@ -415,6 +439,27 @@ mod tests {
         assert_eq!(verify(160, JobResult::Unreadable), None);
         assert_eq!(verify(1_200, JobResult::Succeeded), Some((true, true)));
         assert_eq!(verify(1_300, JobResult::Succeeded), None);
+    }
+
+    #[test]
+    fn only_an_empty_gate_skips_updates() {
+        let empty = GateTarget {
+            addresses: Default::default(),
+            ..target()
+        };
+        let mut progress = GateProgress::default();
+        progress.next_renewal_ms(Mono(0), Some(&empty));
+        assert!(
+            !progress.may_skip_update(Mono(0), Some(&empty)),
+            "no tables"
+        );
+        converge(&mut progress, false, &empty);
+        assert!(progress.may_skip_update(Mono(100), Some(&empty)));
+        assert!(!progress.may_skip_update(Mono(EMPTY_GATE_INTERVAL_MS), Some(&empty)));
+        assert!(!progress.may_skip_update(Mono(100), Some(&target())));
+        assert!(!progress.may_skip_update(Mono(100), None));
+        converge(&mut progress, true, &target());
+        assert!(!progress.may_skip_update(Mono(100), Some(&empty)));
     }
 
     #[test]

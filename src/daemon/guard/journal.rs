@@ -32,6 +32,8 @@ pub(crate) struct Journal {
     /// `None` after a write error, until the next rewrite.
     journal: Option<File>,
     lease: File,
+    /// What `lease` holds. The daemon's main loop repeats most renewals.
+    written_lease: Option<(u64, Lease)>,
     /// Number of appends until the next compaction.
     lines_left: usize,
 }
@@ -96,6 +98,7 @@ impl Journal {
             dir: dir.to_owned(),
             journal: None,
             lease: create(&Self::lease_file(dir))?,
+            written_lease: None,
             lines_left: 0,
         };
         journal.write_lease(state)?;
@@ -162,10 +165,15 @@ impl Journal {
         Ok(())
     }
 
-    fn write_lease(&self, state: &GuardState) -> io::Result<()> {
+    fn write_lease(&mut self, state: &GuardState) -> io::Result<()> {
         let due = state.next_removal_deadline().unwrap_or_default().0;
-        let line = format!("{due} {}", serde_json::to_string(&state.current_lease())?);
-        self.lease
-            .write_all_at(format!("{line:<LEASE_BYTES$}\n").as_bytes(), 0)
+        let lease = state.current_lease();
+        if self.written_lease.take() != Some((due, lease)) {
+            let line = format!("{due} {}", serde_json::to_string(&lease)?);
+            self.lease
+                .write_all_at(format!("{line:<LEASE_BYTES$}\n").as_bytes(), 0)?;
+        }
+        self.written_lease = Some((due, lease));
+        Ok(())
     }
 }

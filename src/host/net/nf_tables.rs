@@ -22,6 +22,7 @@ use netlink_packet_netfilter::{
 use nix::sys::socket::{
     AddressFamily, SockFlag, SockProtocol, SockType, setsockopt, socket, sockopt,
 };
+use rustix::buffer::spare_capacity;
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
@@ -175,9 +176,10 @@ impl NfTables {
     /// Returns the messages of the response, or its first error.
     fn exchange(&mut self, request: &[u8]) -> io::Result<Vec<Vec<u8>>> {
         send(&self.0, request, SendFlags::empty())?;
-        let (mut buffer, mut messages) = (vec![0; MAX_RESPONSE_BYTES], Vec::new());
+        let (mut buffer, mut messages) = (Vec::with_capacity(MAX_RESPONSE_BYTES), Vec::new());
         loop {
-            let mut rest = match recv(&self.0, &mut buffer[..], RecvFlags::DONTWAIT) {
+            buffer.clear();
+            let mut rest = match recv(&self.0, spare_capacity(&mut buffer), RecvFlags::DONTWAIT) {
                 Ok((length, _)) => &buffer[..length],
                 Err(Errno::AGAIN) => return messages.into_iter().collect(),
                 // The socket must be drained before the next request.
