@@ -401,7 +401,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         _ = interrupt.recv() => None,
         () = shutdown_handle.requested() => None,
         () = stop::await_cluster_stop(&raft, me, &shared) => None,
-        why = raft.stopped() => Some(format!("raft has stopped: {why}")),
+        // In a task of its own, because each Raft message would wake this thread.
+        Ok(why) = tokio::spawn(raft.stopped()) => Some(format!("raft has stopped: {why}")),
         ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's main loop failed: {e}"))),
         Some(why) = failures.recv() => Some(why),
     };

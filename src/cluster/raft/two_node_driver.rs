@@ -321,14 +321,25 @@ pub(super) async fn run(inner: Arc<Inner>, mut effect_queue: mpsc::UnboundedRece
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let is_polling = Arc::new(AtomicBool::new(false));
     let mut last = Mono::now();
+    let mut state = inner.machine.state();
     loop {
+        // A larger cluster has no peer to poll until its members change.
+        let is_larger = {
+            let state = state.borrow_and_update();
+            state.members.values().filter(|it| it.role.votes()).count() > 2
+        };
+        let is_idle = is_larger && inner.two_node.lock_state().machine.phase() == Phase::Off;
         let effect = tokio::select! {
             biased;
             effect = effect_queue.recv() => match effect {
                 Some(effect) => Some(effect),
                 None => return,
             },
-            _ = tick.tick() => None,
+            _ = tick.tick(), if !is_idle => None,
+            Ok(()) = state.changed(), if is_idle => {
+                last = Mono::now();
+                continue;
+            }
             _ = stop.wait_for(|stop| *stop) => return,
         };
         if let Some(effect) = effect {
