@@ -47,6 +47,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         returning_node_leaves_a_moved_address_alone,
     ),
     (
+        "gate::suspended_master_notifies_backup",
+        suspended_master_notifies_backup,
+    ),
+    (
         "gate::new_guard_takes_over_the_tables",
         new_guard_takes_over_the_tables,
     ),
@@ -354,6 +358,30 @@ fn returning_node_leaves_a_moved_address_alone() {
                 "{}",
                 record.describe_host_changes()
             );
+        },
+    );
+}
+
+fn suspended_master_notifies_backup() {
+    let notifier = "primitive state ocf:systole:notify params addresses=\"10.77.0.100%eth0 2001:db8::100\" \
+        on_master=\"touch /run/master\" on_backup=\"rm -f /run/master\" op monitor interval=1s\n\
+        clone states state\n";
+    with_gate(
+        &[NO_FENCING, ADDRESS_LEASE, LONG_RUN_LEASE, notifier],
+        |stage| {
+            await_recorded_lease(stage, 900);
+            let is_master = || {
+                shell(stage.lab, "host2", "ls /run")
+                    .lines()
+                    .any(|it| it == "master")
+            };
+            stage.cluster.wait("MASTER", 30_000, is_master).unwrap();
+            stage.lab.cut_from_hosts("host2").unwrap();
+            stage
+                .cluster
+                .wait("BACKUP", 60_000, || !is_master())
+                .unwrap();
+            assert!(holds(stage, "host2", VIP), "BACKUP waited for the removal");
         },
     );
 }

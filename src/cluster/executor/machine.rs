@@ -38,6 +38,7 @@ use super::types::{
 
 mod reports;
 mod resource;
+mod suspension;
 
 use reports::{
     build_execution, cancellation_report, is_reported_pending, rejection_report, report_pending,
@@ -79,8 +80,8 @@ pub struct Machine {
     /// Whether this node acts without quorum. All commands then come from this node's own
     /// coordinator, and the terms of other nodes are ignored.
     is_isolated: bool,
-    /// IP addresses behind a closed gate.
-    suspended: BTreeSet<RscId>,
+    /// IP addresses behind a closed gate, and since when.
+    suspended: BTreeMap<RscId, Mono>,
 }
 
 /// Placeholder for the coordinator's UUID in the key of an operation that no coordinator requested.
@@ -108,7 +109,7 @@ impl Machine {
             accepted_keys: VecDeque::new(),
             lease: None,
             is_isolated: false,
-            suspended: BTreeSet::new(),
+            suspended: BTreeMap::new(),
         }
     }
 
@@ -168,8 +169,8 @@ impl Machine {
                     self.stop_now(now, &rsc, effects);
                 }
             }
-            Event::Suspend(addresses) => self.suspended.extend(addresses),
-            Event::Resume => self.suspended.clear(),
+            Event::Suspend(addresses) => self.suspend(now, addresses),
+            Event::Resume => self.resume(now),
             Event::StopSuspended => self.stop_suspended(now, effects),
             Event::Interrupt(resources) => self.interrupt(&resources, effects),
             Event::Tick => {}
@@ -243,7 +244,7 @@ impl Machine {
         self.on_term_seen(term, effects);
         if matches!(&command, Command::Execute(it) if !it.recurring())
             && matches!(op.task, Verb::Monitor | Verb::Start)
-            && self.suspended.contains(&op.rsc)
+            && self.suspended.contains_key(&op.rsc)
         {
             self.stop_suspended(now, effects);
         }
@@ -252,12 +253,6 @@ impl Machine {
             Command::Cancel { op, key, .. } => self.cancel(op, key, effects),
             Command::Forget { rsc, key, .. } => self.clear_resource(rsc, key, effects),
             Command::Account { op, key, .. } => self.report_operation_outcome(op, key, effects),
-        }
-    }
-
-    fn stop_suspended(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        for rsc in std::mem::take(&mut self.suspended) {
-            self.stop_now(now, &rsc, effects);
         }
     }
 
@@ -683,6 +678,9 @@ impl Machine {
             self.next_run += 1;
             *free = free.saturating_sub(1);
             rsc.start_next(now.mono, run, effects);
+            if let Some(Effect::Run(_, call)) = effects.last_mut() {
+                self.pass_suspended_addresses(now, call);
+            }
         }
     }
 

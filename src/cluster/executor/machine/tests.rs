@@ -6,6 +6,7 @@ use crate::terms::NodeName;
 
 mod coordinators;
 mod random;
+mod suspension;
 
 struct Harness {
     machine: Machine,
