@@ -230,8 +230,10 @@ const ACCEPTED: &[Accepted] = &[
         applies: |it, context| {
             let [theirs, ours] = [&it.pacemaker, &it.systole].map(|calls| {
                 let mut calls = words(calls.as_deref());
-                let is_aborted = !calls.contains(&"post-start");
-                calls.retain(|call| !(is_aborted && *call == "pre-start"));
+                for (pre, post) in [("pre-start", "post-start"), ("pre-stop", "post-stop")] {
+                    let is_aborted = !calls.contains(&post);
+                    calls.retain(|call| !(is_aborted && *call == pre));
+                }
                 calls
             });
             context.is_cleanup() && it.key.kind == Kind::Calls && theirs == ours
