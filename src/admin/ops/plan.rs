@@ -5,6 +5,7 @@ use crate::{
     clock,
     graph::ActionKind,
     policy::{Outcome, schedule},
+    terms::Verb,
 };
 
 /// Whether the cluster is idle: no actions are pending or required.
@@ -18,10 +19,10 @@ pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
     input.causes = false;
     let outcome = schedule(cib.root(), &input);
     // Ignore pseudo actions. They change nothing, and when utilization is in use, every graph
-    // contains some.
+    // contains some. Notifications remain without their action if that is blocked.
     let actions = outcome.graph.actions();
     let actions = actions
-        .filter(|action| action.kind != ActionKind::Pseudo)
+        .filter(|action| action.kind != ActionKind::Pseudo && action.task != Verb::Notify)
         .count();
     let facts = &outcome.facts;
     let mut lines: Vec<String> = facts

@@ -503,7 +503,7 @@ impl CoordinatorMachine {
             return; // The input changed during planning: `drive` replans.
         }
         self.set_recheck(now, &graph);
-        if graph.is_empty() {
+        if graph.is_empty() || self.only_repeats_notifications(&graph) {
             self.repeats.reset();
             self.probed_again.clear();
             effects.push(Effect::Settled {

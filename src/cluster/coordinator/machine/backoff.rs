@@ -92,6 +92,16 @@ impl RepeatTracker {
 }
 
 impl CoordinatorMachine {
+    /// Whether the plan only repeats notifications that the previous transition has sent. The
+    /// policy engine schedules a pre-notification for as long as its action is blocked.
+    pub(super) fn only_repeats_notifications(&self, graph: &Graph) -> bool {
+        let is_repeat = |it: &Action| it.task == Verb::Notify && self.repeats.was_planned(it);
+        let mut real = (graph.actions().filter(|it| it.kind != ActionKind::Pseudo)).peekable();
+        self.last_plan_reason == PlanReason::Complete
+            && real.peek().is_some()
+            && real.all(is_repeat)
+    }
+
     /// Whether the plan only repeats shutdowns that the previous transition has approved. The
     /// policy engine schedules them until the nodes have left, so this is not a lack of progress.
     pub(super) fn only_repeats_shutdowns(&self, graph: &Graph) -> bool {

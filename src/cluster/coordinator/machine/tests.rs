@@ -293,6 +293,17 @@ fn executes_graph_in_order_then_replans() {
     assert!(!w.machine.status().busy);
 }
 
+#[test]
+fn notification_of_a_blocked_action_is_sent_once() {
+    let mut w = World::new(&[]);
+    w.lead();
+    w.plan(vec![run(1, "notify", 1, &[])]);
+    let notification = w.commands.remove(0);
+    w.result(&notification, 0);
+    w.plan(vec![run(1, "notify", 1, &[])]);
+    assert!(w.commands.is_empty() && !w.machine.status().busy);
+}
+
 /// A failure can expire before the resource is recovered. The monitor's earlier success must not
 /// then pass for the resource's state.
 #[test]
