@@ -32,6 +32,7 @@ mod interrupted;
 mod invariants;
 mod late_fencing;
 mod membership;
+mod moves;
 mod ownership_check;
 mod release;
 mod results;
@@ -577,7 +578,7 @@ impl CoordinatorMachine {
         let fencing = t.execution.graph.fencing_timeout.ms;
         let deadline =
             |action: &Action| now.plus(dispatch::result_timeout_ms(action, cluster_delay, fencing));
-        let mut awaits_probe = None;
+        let (mut awaits_probe, mut unprobed) = (None, None);
         loop {
             let State::Executing(t) = &mut self.state else {
                 return;
@@ -588,12 +589,17 @@ impl CoordinatorMachine {
                 peers: &self.peers,
             };
             // Stops come first among the ready actions. Without quorum they must beat the guard.
-            let holds_stops = !limits.exempts_stops
+            let may_hold_stops = !limits.exempts_stops
                 && (t.has_shutdown
-                    || (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote))
+                    || (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote));
+            if may_hold_stops && unprobed.is_none() {
+                unprobed = Some(moves::UnprobedMoves::find(&t.execution));
+            }
+            let holds_stops = may_hold_stops
                 && *awaits_probe.get_or_insert_with(|| check.awaits_probe_of_owner(&t.execution));
             let blocked = |action: &Action| {
                 holds_stops && (is_stop_or_demote(action) || action.task == Task::Shutdown)
+                    || unprobed.as_ref().is_some_and(|it| it.holds(action))
                     || awaits_node(action)
                     || !check.blockers(action).is_empty()
             };

@@ -304,6 +304,28 @@ fn notification_of_a_blocked_action_is_sent_once() {
     assert!(w.commands.is_empty() && !w.machine.status().busy);
 }
 
+#[test]
+fn moving_resource_runs_until_its_new_node_has_probed_it() {
+    for (probed_node, expected) in [(2, &["monitor"][..]), (3, &["stop", "monitor"])] {
+        let mut w = World::new(&[]);
+        w.lead();
+        w.plan(vec![
+            run(1, "stop", 1, &[]),
+            run(2, "monitor", probed_node, &[]),
+            run(3, "start", 2, &[1, 2]),
+        ]);
+        let tasks: Vec<&str> = w
+            .commands
+            .iter()
+            .map(|it| it.action.task.as_str())
+            .collect();
+        assert_eq!(tasks, expected);
+        let probe = w.commands.pop().unwrap();
+        w.result(&probe, probe.key.target_rc);
+        assert_eq!(w.commands[0].action.task, Verb::Stop);
+    }
+}
+
 /// A failure can expire before the resource is recovered. The monitor's earlier success must not
 /// then pass for the resource's state.
 #[test]
