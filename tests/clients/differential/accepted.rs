@@ -188,7 +188,7 @@ const ACCEPTED: &[Accepted] = &[
                 })
             };
             it.key.name.starts_with("fail-count-")
-                && it.key.name.contains("#monitor")
+                && (it.key.name.contains("#monitor") || it.key.name.contains("#demote"))
                 && it.systole.is_none()
                 && primitives_in(&it.key.name).iter().any(is_ignored)
         },
@@ -363,6 +363,42 @@ const ACCEPTED: &[Accepted] = &[
                 && match it.key.kind {
                     Kind::Calls => ours == Some(&theirs.replace("stop start", "reload-agent")),
                     Kind::Order => ours.is_none(),
+                    _ => false,
+                }
+        },
+    },
+    Accepted {
+        topic: "Notifications of a reload",
+        names: &[],
+        applies: |it, _| {
+            let (theirs, ours) = it.values();
+            let mut theirs = words(theirs);
+            theirs.retain(|call| !matches!(*call, "pre-stop" | "pre-demote"));
+            it.key.kind == Kind::Calls && theirs.contains(&"reload-agent") && theirs == words(ours)
+        },
+    },
+    Accepted {
+        topic: "Second copy found by a cleanup",
+        names: &[],
+        applies: |it, context| {
+            let was_active_twice = |id: &String| {
+                let [before, after] = [context.before, Some(&context.facts[1])].map(|facts| {
+                    let keys = facts.into_iter().flat_map(Facts::keys);
+                    keys.filter(|key| {
+                        key.kind == Kind::Service && key.subject.starts_with(&format!("{id} "))
+                    })
+                    .count()
+                });
+                before > 1 && after == 1
+            };
+            let (theirs, ours) = it.values();
+            context.is_cleanup()
+                && primitives_in(&it.key.subject).iter().any(was_active_twice)
+                && match it.key.kind {
+                    Kind::Calls => {
+                        ours.map(|it| it.replace(" stop start", "")).as_deref() == theirs
+                    }
+                    Kind::Order => theirs.is_none(),
                     _ => false,
                 }
         },
