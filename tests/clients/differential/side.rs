@@ -16,8 +16,9 @@ use super::journal::{FAST_INTERVAL_MS, Journal};
 use super::nodes::{self, Nodes, Stack};
 use super::sequence::{Event, Fault, HOSTS, Place, Step};
 
-/// Time limit for coming to rest.
-const REST_LIMIT: Duration = Duration::from_secs(100);
+/// Time limit for coming to rest. Without fencing, the stop budget of a promotable clone with
+/// notifications is 108 s.
+const REST_LIMIT: Duration = Duration::from_secs(150);
 
 /// Time without agent activity after which the cluster is asked for pending actions.
 const PAUSE: Duration = Duration::from_millis(400);
