@@ -240,10 +240,18 @@ impl Verdict {
     /// Accepts the differences of the resources that `systole watch` reports, and lists them.
     fn accept_scheduling(&mut self, watch: &str) -> String {
         let resources = accepted::scheduled_differently(watch);
-        let explained = self.unexplained.extract_if(.., |difference| {
+        let is_reported = |difference: &Difference| {
             let mentioned = accepted::primitives_in(&difference.key.to_string());
+            mentioned.iter().any(|id| resources.contains(id))
+        };
+        // A stop that only Pacemaker has scheduled may fail, and then its node is fenced.
+        let has_extra_failure = self.unexplained.iter().any(|it| {
+            let (theirs, ours) = it.values();
+            is_reported(it) && ours.is_none() && theirs.is_some_and(|it| it.contains("stop="))
+        });
+        let explained = self.unexplained.extract_if(.., |difference| {
             accepted::may_follow_from_scheduling(difference)
-                && mentioned.iter().any(|id| resources.contains(id))
+                && (has_extra_failure || is_reported(difference))
         });
         let explained: Vec<Difference> = explained.collect();
         if !explained.is_empty() {
