@@ -114,6 +114,14 @@ fn await_recorded_lease(stage: &Stage<'_>, ms: u64) {
     stage.cluster.wait(&expected, 30_000, is_recorded).unwrap();
 }
 
+fn await_idle(stage: &Stage<'_>) {
+    let program = stage.lab.program().display().to_string();
+    let waited = stage
+        .cluster
+        .run("host1", &[&program, "crm_resource", "--wait"]);
+    assert_eq!(waited.unwrap().code, 0);
+}
+
 fn kill_daemon_and_guard(stage: &Stage<'_>) {
     let daemon = stage.cluster.daemon("host2").unwrap();
     let pid = stage.lab.pid(&daemon).unwrap();
@@ -345,11 +353,7 @@ fn returning_node_leaves_a_moved_address_alone() {
                 .wait("the removal", 30_000, is_removed)
                 .unwrap();
             stage.cluster.await_all_online(60_000).unwrap();
-            let program = stage.lab.program().display().to_string();
-            let waited = stage
-                .cluster
-                .run("host1", &[&program, "crm_resource", "--wait"]);
-            assert_eq!(waited.unwrap().code, 0);
+            await_idle(stage);
             assert_eq!(additions(), before, "the address was started again");
             let record = stage.prober.record();
             assert_eq!(
@@ -363,25 +367,32 @@ fn returning_node_leaves_a_moved_address_alone() {
 }
 
 fn suspended_master_notifies_backup() {
-    let notifier = "primitive state ocf:systole:notify params addresses=\"10.77.0.100%eth0 2001:db8::100\" \
-        on_master=\"touch /run/master\" on_backup=\"rm -f /run/master\" op monitor interval=1s\n\
-        clone states state\n";
+    let notifier = r#"primitive state ocf:systole:notify \
+        params addresses="10.77.0.100%eth0 2001:db8::100" \
+        on_master="cp /proc/sys/kernel/hostname /run/state" \
+        on_backup="cp /proc/net/fib_trie /run/state" op monitor interval=300ms
+clone states state
+"#;
     with_gate(
         &[NO_FENCING, ADDRESS_LEASE, LONG_RUN_LEASE, notifier],
         |stage| {
             await_recorded_lease(stage, 900);
-            let is_master = || {
-                shell(stage.lab, "host2", "ls /run")
-                    .lines()
-                    .any(|it| it == "master")
-            };
-            stage.cluster.wait("MASTER", 30_000, is_master).unwrap();
+            await_idle(stage);
+            let state_has = |text| shell(stage.lab, "host2", "cat /run/state; true").contains(text);
+            stage
+                .cluster
+                .wait("MASTER", 30_000, || state_has("host2"))
+                .unwrap();
             stage.lab.cut_from_hosts("host2").unwrap();
             stage
                 .cluster
-                .wait("BACKUP", 60_000, || !is_master())
+                .wait("BACKUP", 30_000, || state_has("127.0.0.1"))
                 .unwrap();
-            assert!(holds(stage, "host2", VIP), "BACKUP waited for the removal");
+            let log = std::fs::read_to_string(stage.lab.log("host2", "daemon")).unwrap();
+            assert!(
+                state_has("10.77.0.100"),
+                "BACKUP waited for the removal:\n{log}"
+            );
         },
     );
 }
