@@ -18,6 +18,8 @@
 //! - *Fencing applies to one incarnation of the peer.* Once a message from another incarnation
 //!   arrives, the result of a pending attempt is ignored: the peer may have restarted after being
 //!   fenced.
+//! - *So does a shutdown notice.* It may arrive after the peer has restarted, and counts only if
+//!   its incarnation has responded and no other has been heard since.
 //! - *Raft traffic is blocked during a fencing attempt.* A peer that is about to be declared dead
 //!   must not take part in anything meanwhile.
 //! - *A starting node waits* for a response from its peer or for an operator. The node may have
@@ -44,6 +46,8 @@ pub struct Machine {
     phase: Phase,
     /// The peer's incarnation, as of its latest message.
     peer: Option<u64>,
+    /// Whether that incarnation has responded. A request may be from one that has long exited.
+    is_peer_current: bool,
     /// The peer's incarnation that is being fenced, and the number of the attempt.
     target: (Option<u64>, u64),
     /// Whether the last fencing attempt failed and the peer has not been heard since.
@@ -62,6 +66,7 @@ impl Machine {
             membership_position: LogPosition::default(),
             phase: Phase::Off,
             peer: None,
+            is_peer_current: false,
             target: (None, 0),
             fencing_failed: false,
             peer_responding: false,
@@ -171,6 +176,8 @@ impl Machine {
     fn on_peer_message(&mut self, hello: Hello, is_response: bool, effects: &mut Vec<Effect>) {
         self.fencing_failed = false;
         let is_new_incarnation = self.peer.replace(hello.life) != Some(hello.life);
+        let is_confirmation = is_response && hello.state != ReportedState::Leaving;
+        self.is_peer_current = is_confirmation || (self.is_peer_current && !is_new_incarnation);
         match self.phase {
             Phase::Off | Phase::Deciding | Phase::Superseded | Phase::Leaving => return,
             Phase::Alone => return self.on_split_brain(hello, effects),
@@ -207,7 +214,7 @@ impl Machine {
         if hello.state == ReportedState::Leaving {
             // Accept the peer's shutdown notice as proof that the peer is down, but only if this
             // node would also be allowed to fence the peer.
-            if self.phase == Phase::Together {
+            if self.phase == Phase::Together && self.is_peer_current {
                 self.declare_peer_dead(PeerDownProof::Left, effects);
             }
             return;
@@ -360,5 +367,48 @@ pub fn next_term(mine: u64, peers: u64) -> u64 {
     match seeded(Bug::TwoNodeOldTerm) {
         true => mine,
         false => mine.max(peers) + 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hello(life: u64, state: ReportedState) -> Hello {
+        Hello {
+            life,
+            state,
+            membership_position: LogPosition::default(),
+            term: 1,
+        }
+    }
+
+    /// Returns the phase after a response of the peer's first incarnation and these events.
+    fn phase_after(events: impl IntoIterator<Item = Event>) -> Phase {
+        let mut machine = Machine::new(9);
+        let contact = [
+            Event::Seated(VotingStatus::Both, LogPosition::default()),
+            Event::Answered(hello(1, ReportedState::Both)),
+        ];
+        for event in contact.into_iter().chain(events) {
+            machine.step(event, &mut Vec::new()).unwrap();
+        }
+        machine.phase()
+    }
+
+    #[test]
+    fn shutdown_notice_is_void_once_the_peer_has_restarted() {
+        let notice = hello(1, ReportedState::Leaving);
+        for late in [Event::Asked, Event::Answered] {
+            assert_eq!(phase_after([late(notice)]), Phase::Deciding);
+            for new in [Event::Asked, Event::Answered] {
+                let events = [
+                    new(hello(2, ReportedState::Both)),
+                    late(notice),
+                    Event::Asked(notice),
+                ];
+                assert_eq!(phase_after(events), Phase::Together);
+            }
+        }
     }
 }
