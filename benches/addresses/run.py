@@ -245,6 +245,7 @@ def main() -> int:
                 if host.holder.returncode is None:
                     host.power_off()
             for log in directory.glob("*.log") if args.logs else []:
+                args.logs.mkdir(parents=True, exist_ok=True)
                 shutil.copy(log, args.logs)
     return 0
 
