@@ -203,11 +203,11 @@ impl GuardState {
         }
     }
 
-    /// Whether an address is still configured behind the closed gate.
+    /// Whether a gated address is still configured after the end of its lease.
     fn is_suspended(&self, now: Mono, address: &ShortLeased) -> bool {
         let has_ended = self.short_lease_start().plus(address.lease_ms) <= now;
         let is_gated = address.commitment.is_gated && !self.keep && self.heard != Mono(0);
-        self.may_suspend && is_gated && has_ended && !self.is_removed
+        is_gated && has_ended && !self.is_removed
     }
 
     /// Updates the entries of a resource and of its instances.

@@ -396,3 +396,14 @@ fn gate_follows_a_changed_step_of_a_running_address() {
     state.handle_message(Mono(1_000), step("vip", LeaseExpiryAction::Keep, 0, None));
     assert_eq!(covered(&state), [RscId::from("vip2")]);
 }
+
+#[test]
+fn configuration_change_does_not_cancel_the_removal_behind_a_damaged_gate() {
+    let gated = step("vip", LeaseExpiryAction::Stop, 350, Some(250));
+    let mut state = state_after([gated, may_run("vip")]);
+    state.handle_message(Mono(3_000), GuardMessage::Step("vip".into(), None));
+    assert_eq!(state.decide(Mono(3_000)), GuardDecision::RemoveAddresses);
+    state.on_addresses_removed();
+    state.handle_message(Mono(3_001), GuardMessage::Health);
+    assert_eq!(state.gate_target(), None);
+}
