@@ -5,9 +5,10 @@
 
 use super::*;
 
-/// The resources whose stop waits, with the nodes that must probe them first.
-#[derive(Debug)]
-pub(super) struct UnprobedMoves(BTreeMap<String, Vec<NodeName>>);
+/// The stops that wait. Demotions and the stops of a resource on several nodes never do, because
+/// they may end a second writer.
+#[derive(Debug, Default)]
+pub(super) struct UnprobedMoves(BTreeSet<ActionId>);
 
 /// Returns the resource of an action, without an instance number, and its node.
 fn placement(action: &Action) -> Option<(&str, &NodeName)> {
@@ -20,23 +21,27 @@ impl UnprobedMoves {
         let open = execution.ready_actions().chain(execution.in_flight());
         let probes = open.filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
         let probed: BTreeSet<_> = probes.filter_map(placement).collect();
-        let actions = execution.graph.actions().take_while(|_| !probed.is_empty());
-        let starts = actions
-            .filter(|it| it.task == Verb::Start)
-            .filter_map(placement);
-        let mut targets: BTreeMap<String, Vec<NodeName>> = BTreeMap::new();
-        for (rsc, node) in starts.filter(|it| probed.contains(it)) {
-            targets
-                .entry(rsc.to_owned())
-                .or_default()
-                .push(node.clone());
+        if probed.is_empty() {
+            return Self::default();
         }
-        Self(targets)
+        let all = |verb: Verb| execution.graph.actions().filter(move |it| it.task == verb);
+        let mut stops: BTreeMap<&str, Vec<(ActionId, &NodeName)>> = BTreeMap::new();
+        for (id, (rsc, node)) in all(Verb::Stop).filter_map(|it| Some((it.id, placement(it)?))) {
+            stops.entry(rsc).or_default().push((id, node));
+        }
+        let starts = all(Verb::Start).filter_map(placement);
+        let waiting =
+            starts
+                .filter(|it| probed.contains(it))
+                .filter_map(|(rsc, target)| match stops.get(rsc)?[..] {
+                    [(id, source)] if source != target => Some(id),
+                    _ => None,
+                });
+        Self(waiting.collect())
     }
 
     /// Whether this action must wait.
     pub(super) fn holds(&self, action: &Action) -> bool {
-        let stopped = placement(action).filter(|_| is_stop_or_demote(action));
-        stopped.is_some_and(|(rsc, node)| self.0.get(rsc).is_some_and(|it| !it.contains(node)))
+        self.0.contains(&action.id)
     }
 }

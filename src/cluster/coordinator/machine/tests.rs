@@ -326,6 +326,21 @@ fn moving_resource_runs_until_its_new_node_has_probed_it() {
     }
 }
 
+#[test]
+fn demotion_and_stop_of_a_second_copy_do_not_wait_for_a_new_node() {
+    for mut plan in [
+        vec![run(1, "demote", 1, &[])],
+        vec![run(1, "stop", 1, &[]), run(2, "stop", 3, &[])],
+    ] {
+        let mut w = World::new(&[]);
+        w.lead();
+        let urgent = plan.len();
+        plan.extend([run(3, "monitor", 2, &[]), run(4, "start", 2, &[1, 3])]);
+        w.plan(plan);
+        assert_eq!(w.commands.len(), urgent + 1);
+    }
+}
+
 /// A failure can expire before the resource is recovered. The monitor's earlier success must not
 /// then pass for the resource's state.
 #[test]
