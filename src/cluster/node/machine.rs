@@ -439,6 +439,10 @@ impl Machine {
         effects.push(Effect::Shown(self.cib.clone()));
         let is_writer = !matches!(authority, CommandAuthority::None);
         effects.push(Effect::Attributes(attributes::Event::Writer(is_writer)));
+        let mut startups = now.presence.startups.iter();
+        if is_isolated && let Some((me, own)) = startups.find(|it| it.0 == self.settings.me) {
+            effects.push(Effect::Coordinator(convert::startup_event(*me, *own)));
+        }
         if let CommandAuthority::Leader(_) = authority {
             for (id, expiry_policy) in &now.presence.pledges {
                 let policy_event = coordinator::Event::Pledged(*id, *expiry_policy);

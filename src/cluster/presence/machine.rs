@@ -347,7 +347,10 @@ impl Machine {
             peers,
             pledges: policies,
             lease_ends: self.peer_lease_expiries(now),
-            startups: self.quorum.startups(),
+            startups: match self.quorum.startups() {
+                all if all.is_empty() && self.uses_quorum_leases => vec![(self.me, self.startup)],
+                all => all,
+            },
             lapses: self.lapse_proofs(now),
             unheard: self.unresponsive_nodes(now),
             longest_lease_ms: match self.uses_quorum_leases {

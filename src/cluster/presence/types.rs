@@ -333,7 +333,7 @@ pub struct LeaseSnapshot {
     pub lease_ends: Vec<(NodeId, Mono)>,
     /// Maximum lease length in the cluster.
     pub longest_lease_ms: u64,
-    /// On the leader: how the incarnations of all nodes began, this one included.
+    /// How this node's incarnation began and, on the leader, those of all other nodes.
     #[serde(default)]
     pub startups: Vec<(NodeId, Startup)>,
     /// On the leader: nodes whose leases a majority refuses to renew.

@@ -29,7 +29,7 @@ impl CoordinatorMachine {
         let Some(target) = action.node.as_ref().map(|node| node.name.clone()) else {
             return self.confirm(action.id);
         };
-        if self.unfences_a_fencing_target(action) {
+        if self.unfences_a_fencing_target(action) || self.only_delays_local_stops(action) {
             self.confirm(action.id);
         } else if self.unfences_a_locked_out_node(action) {
             effects.push(Effect::Say(format!(
@@ -125,6 +125,17 @@ impl CoordinatorMachine {
     fn unfences_a_locked_out_node(&self, action: &Action) -> bool {
         let id = unfenced_node(action).and_then(|name| self.id_of(name));
         id.is_some_and(|id| self.awaits_reboot(id))
+    }
+
+    /// Whether an action is the unfencing of this node, which is locked out and without quorum, and
+    /// no start depends on it. The fencing has cleared the node's history, so it must probe its
+    /// resources before it can stop them, and the probes are ordered after the unfencing.
+    fn only_delays_local_stops(&self, action: &Action) -> bool {
+        let (CommandAuthority::Alone(_), State::Executing(t)) = (self.authority, &self.state)
+        else {
+            return false;
+        };
+        self.unfences_a_locked_out_node(action) && !t.execution.precedes_activation(action.id)
     }
 
     /// Whether leadership must be handed over before this fencing action. A coordinator that fences

@@ -92,6 +92,30 @@ fn fabric_fenced_node_is_not_unfenced_before_its_reboot() {
 }
 
 #[test]
+fn locked_out_node_without_quorum_probes_but_starts_nothing() {
+    let commands = |boot, task| {
+        let mut w = World::new(&[("stonith-enabled", "true")]);
+        w.lead();
+        let state = Element::new("node_state").with("id", "1");
+        let state = state.with(FENCED_BOOT_ID_ATTRIBUTE, "5");
+        w.write(&Command::modify("status", state));
+        let alone = CommandAuthority::Alone(Term(3));
+        w.step(Event::Authority(alone, w.cib.clone()));
+        let resumed = false;
+        let startup = crate::coordinator::Startup { boot, resumed };
+        w.step(Event::Started(NodeId(1), startup));
+        let (mut on, next) = (unfencing(1), run(2, task, 1, &[1]));
+        on.action.node.clone_from(&next.action.node);
+        w.plan(vec![on, next]);
+        assert!(w.fenced.is_empty());
+        w.commands.len()
+    };
+    assert_eq!(commands(5, "monitor"), 1);
+    assert_eq!(commands(5, "start"), 0);
+    assert_eq!(commands(6, "monitor"), 0, "it has rebooted");
+}
+
+#[test]
 fn fabric_fencing_locks_out_a_node_that_has_lost_its_unfencing_attribute() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
