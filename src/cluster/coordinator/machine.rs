@@ -165,6 +165,8 @@ struct FencingTarget {
     recorded_incarnation: Option<u64>,
     /// The boot id recorded in the `node_state`.
     recorded_boot: Option<u64>,
+    /// Whether successful fencing ends the node's boot, whichever daemon runs by then.
+    ends_boot: bool,
 }
 
 /// The purpose of a CIB write.

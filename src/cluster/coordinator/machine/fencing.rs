@@ -60,6 +60,7 @@ impl CoordinatorMachine {
             latest_incarnation: self.latest_incarnation_of(&target),
             recorded_incarnation: self.incarnation_of(&target),
             recorded_boot: self.recorded_boot(&target),
+            ends_boot: self.fencing_ends_boot(&target),
         };
         let State::Executing(t) = &mut self.state else {
             return;
@@ -292,7 +293,7 @@ impl CoordinatorMachine {
                 )));
                 self.fencing_failures.remove(name);
                 if action.fencing_op() != Some(FenceAction::On) {
-                    self.note_late_fencing(name, fencing_target.recorded_boot, delegate);
+                    self.note_late_fencing(now, name, fencing_target, delegate);
                 }
                 self.confirm(id);
             }

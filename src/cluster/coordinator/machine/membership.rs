@@ -410,7 +410,8 @@ impl CoordinatorMachine {
                 matches!(purpose, WritePurpose::Membership(it) | WritePurpose::Fenced(it, _) if *it == id)
             });
             if in_progress
-                || desired == DesiredMembership::Offline && self.apply_late_fencing(id, effects)
+                || desired == DesiredMembership::Offline
+                    && self.apply_late_fencing(now, id, effects)
             {
                 continue;
             }

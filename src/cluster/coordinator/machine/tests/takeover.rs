@@ -305,11 +305,37 @@ fn node_that_its_fencing_kills_after_a_reboot_is_not_fenced_again() {
 }
 
 #[test]
+fn node_that_its_fencing_kills_after_a_daemon_restart_is_not_fenced_again() {
+    assert!(is_covered_by_late_fencing(5, |_| {}));
+}
+
+#[test]
+fn late_fencing_covers_no_boot_that_may_have_survived_it() {
+    assert!(!is_covered_by_late_fencing(5, |w| w.now = w.now.plus(30_000)));
+    assert!(!is_covered_by_late_fencing(5, |w| {
+        w.plan(vec![run(1, "monitor", 2, &[])]);
+        let probe = w.commands.remove(0);
+        w.result(&probe, 0);
+    }));
+    assert!(!is_covered_by_late_fencing(5, |w| {
+        let state = Element::new("node_state").with("id", "2");
+        w.write(&Command::modify(
+            "status",
+            state.with("unfenced-boot-id", "5"),
+        ));
+    }));
+    assert!(!is_covered_by_late_fencing(5, |w| {
+        let policy = LeaseExpiryPolicy {
+            lets_go: true,
+            watchdog_ms: 5_000,
+            disks: Disks::NONE,
+        };
+        w.step(Event::Pledged(H2, policy));
+    }));
+}
+
+#[test]
 fn late_fencing_covers_no_node_that_may_run_a_resource() {
-    assert!(
-        !is_covered_by_late_fencing(5, |_| {}),
-        "it has not rebooted"
-    );
     assert!(!is_covered_by_late_fencing(6, |w| {
         w.plan(vec![run(1, "start", 2, &[])]);
     }));
