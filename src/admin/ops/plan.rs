@@ -3,7 +3,7 @@
 use crate::{
     cib::Cib,
     clock,
-    graph::ActionKind,
+    graph::{Action, ActionKind},
     policy::{Outcome, schedule},
     terms::Verb,
 };
@@ -18,12 +18,8 @@ pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
     let mut input = clock::input_at(clock::wall_s());
     input.causes = false;
     let outcome = schedule(cib.root(), &input);
-    // Ignore pseudo actions. They change nothing, and when utilization is in use, every graph
-    // contains some. Notifications remain without their action if that is blocked.
     let actions = outcome.graph.actions();
-    let actions = actions
-        .filter(|action| action.kind != ActionKind::Pseudo && action.task != Verb::Notify)
-        .count();
+    let actions = actions.filter(|it| is_awaited(it, &outcome)).count();
     let facts = &outcome.facts;
     let mut lines: Vec<String> = facts
         .rscs
@@ -47,6 +43,21 @@ pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
     Some(lines.join(", "))
 }
 
+/// Whether an action keeps the cluster from being idle. Some are scheduled again after they ran:
+/// pseudo actions when utilization is in use, the notifications of a blocked action, and the monitor
+/// of an unmanaged resource whose failure has expired.
+fn is_awaited(action: &Action, outcome: &Outcome) -> bool {
+    let is_unmanaged = || {
+        let (facts, rsc) = (&outcome.facts, action.rsc.as_ref()?);
+        let index = facts.rsc_by_id(rsc.long_id.as_ref().unwrap_or(&rsc.id).as_str())?;
+        Some(!facts.rscs[index].flags.managed)
+    };
+    let is_monitor = action.task == Verb::Monitor && action.interval_ms() > 0;
+    action.kind != ActionKind::Pseudo
+        && action.task != Verb::Notify
+        && !(is_monitor && is_unmanaged() == Some(true))
+}
+
 /// Returns the transition summary lines with whitespace collapsed.
 pub fn summary(outcome: &Outcome) -> Vec<String> {
     let words = |line: String| line.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -55,4 +66,48 @@ pub fn summary(outcome: &Outcome) -> Vec<String> {
         .iter()
         .map(|line| words(line.text()).replace("( ", "(").replace(" )", ")"))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cib_with_expired_failure(is_managed: bool) -> Cib {
+        let op = |id, task, interval, call, rc| {
+            format!(
+                r#"<lrm_rsc_op id="{id}" operation_key="r_{task}_{interval}" operation="{task}"
+                interval="{interval}" call-id="{call}" rc-code="{rc}" op-status="0" last-rc-change="1000"
+                transition-key="1:1:0:00000000-0000-0000-0000-000000000000"
+                op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>"#
+            )
+        };
+        let history =
+            op("r_last_0", "start", 0, 1, 0) + &op("r_last_failure_0", "monitor", 5000, 2, 1);
+        let text = format!(
+            r#"<cib validate-with="pacemaker-3.9" have-quorum="1"><configuration><crm_config>
+            <cluster_property_set id="o"><nvpair id="f" name="stonith-enabled" value="false"/>
+            </cluster_property_set></crm_config><nodes><node id="1" uname="h1"/></nodes><resources>
+            <primitive id="r" class="ocf" provider="x" type="S"><meta_attributes id="m">
+            <nvpair id="a" name="is-managed" value="{is_managed}"/>
+            <nvpair id="b" name="failure-timeout" value="10s"/></meta_attributes>
+            <operations><op id="c" name="monitor" interval="5s"/></operations></primitive>
+            </resources><constraints/></configuration><status>
+            <node_state id="1" uname="h1" in_ccm="true" crmd="online" join="member" expected="member">
+            <lrm id="1"><lrm_resources><lrm_resource id="r" class="ocf" provider="x" type="S">
+            {history}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
+        );
+        Cib::parse(&text, &crate::xml::Limits::default()).unwrap()
+    }
+
+    #[test]
+    fn expired_failure_of_an_unmanaged_resource_is_not_awaited() {
+        let unmanaged = cib_with_expired_failure(false);
+        assert!(
+            !schedule(unmanaged.root(), &clock::input_at(2_000))
+                .graph
+                .is_empty()
+        );
+        assert_eq!(describe_remaining_actions(&unmanaged), None);
+        assert!(!is_settled(&cib_with_expired_failure(true)));
+    }
 }

@@ -4,6 +4,7 @@ use super::node::{Node, Standing};
 use super::workload::ServiceKind;
 use super::world::World;
 use crate::coordinator::{self, CommandAuthority};
+use crate::graph::Action;
 use crate::policy;
 use crate::raft::Level;
 use crate::raft::two_node::Phase;
@@ -133,9 +134,19 @@ impl World {
                 "S11: the policy engine produces different graphs for the same input".into(),
             );
         }
-        if !one.graph.is_empty() {
-            let actions = one.graph.synapses.iter().map(|s| s.action.describe());
-            let actions: Vec<String> = actions.collect();
+        // As in Pacemaker, an expired failure of an unmanaged resource stays in its history, and
+        // each plan schedules the monitor again.
+        let is_rescheduled = |action: &Action| {
+            let rsc = action.rsc.as_ref().map_or("", |rsc| rsc.id.as_str());
+            let failure = format!("{rsc}_last_failure_0");
+            let mut history = any.cib().root().descendants();
+            self.workload.kind(rsc) == Some(ServiceKind::Unmanaged)
+                && action.interval_ms() > 0
+                && history.any(|it| it.id() == Some(&failure) && it.get("interval") != Some("0"))
+        };
+        let actions = one.graph.actions().filter(|it| !is_rescheduled(it));
+        let actions: Vec<String> = actions.map(Action::describe).collect();
+        if !actions.is_empty() {
             return Some(format!(
                 "L2: the cluster has settled, but the policy engine still schedules {}",
                 actions.join(", ")
