@@ -128,7 +128,9 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
         let mut responses = request_both(&mut sides, &Request::Step(step.clone()))?;
         let mut verdict = Verdict::new(number, step, &responses, before);
         if verdict.facts[0][&Key::new(Kind::Rest, "")] != "true" {
-            run.notes += &format!("step {number}: Pacemaker does not come to rest\n");
+            let rests = &verdict.facts[1][&Key::new(Kind::Rest, "")];
+            run.notes +=
+                &format!("step {number}: Pacemaker does not come to rest; Systole does: {rests}\n");
             run.lacks_oracle = true;
             break;
         }
@@ -172,7 +174,7 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
             break;
         }
     }
-    if let Some(logs) = logs.filter(|_| !run.differences.is_empty()) {
+    if let Some(logs) = logs.filter(|_| run.lacks_oracle || !run.differences.is_empty()) {
         for (stack, side) in stacks.iter().zip(&mut sides) {
             side.send(&Request::Save(logs.join(format!("{stack:?}"))))?;
             side.receive()?;

@@ -26,6 +26,11 @@ const PAUSE: Duration = Duration::from_millis(400);
 /// Time without agent activity that confirms rest. Every fast monitor runs within it.
 const QUIET: Duration = Duration::from_millis(FAST_INTERVAL_MS + 300);
 
+/// Makes Pacemaker run its scheduler. It does not do so after a completed transition, although the
+/// next plan may have actions, for which `crm_resource --wait` then waits until the periodic recheck.
+const RUN_SCHEDULER: &str = "cibadmin --create --scope crm_config --xml-text \
+    '<cluster_property_set id=\"recheck\"/>' && cibadmin --delete --xpath '//*[@id=\"recheck\"]'";
+
 /// A request to a side.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
@@ -54,6 +59,7 @@ pub(super) fn serve(stack: Stack, program: PathBuf) {
     let lab = nodes::build_lab(program);
     let journal = Journal::create(&lab.dir().join("journal"));
     let mut side = Side {
+        stack,
         nodes: Nodes::bootstrap(&lab, stack),
         journal,
         members: Vec::new(),
@@ -79,6 +85,7 @@ pub(super) fn serve(stack: Stack, program: PathBuf) {
 }
 
 struct Side<'a> {
+    stack: Stack,
     nodes: Nodes<'a>,
     journal: Journal,
     /// The nodes that the CIB last showed as members.
@@ -233,6 +240,9 @@ impl Side<'_> {
                 .sh(running.first()?, "crm_resource --wait --timeout 20s");
             self.journal.read();
             let at_rest = self.journal.calls.len();
+            if wait.code != 0 && self.stack == Stack::Pacemaker {
+                self.nodes.sh(running.first()?, RUN_SCHEDULER);
+            }
             if wait.code != 0 || self.wait_for_agents(quiet, deadline) {
                 continue;
             }
