@@ -178,6 +178,35 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
+        topic: "Restart of a clone instance",
+        names: &[],
+        applies: |it, context| {
+            let Event::Command { line, .. } = &context.step.event else {
+                return false;
+            };
+            let [pacemaker, systole] = context.facts;
+            let has_moved = |id: &String| {
+                pacemaker.iter().any(|(key, calls)| {
+                    key.kind == Kind::Calls
+                        && key.subject.starts_with(&format!("{id} "))
+                        && calls.starts_with("start")
+                        && !systole.contains_key(key)
+                })
+            };
+            let (theirs, ours) = it.values();
+            let mut theirs = words(theirs).into_iter();
+            line.contains("--restart")
+                && line.contains("--node")
+                && primitives_in(&it.key.subject).iter().any(has_moved)
+                && match it.key.kind {
+                    Kind::Calls => words(ours).iter().all(|call| theirs.any(|it| it == *call)),
+                    Kind::Order => ours.is_none(),
+                    Kind::Environment => it.key.name.contains("_notify_"),
+                    _ => false,
+                }
+        },
+    },
+    Accepted {
         topic: "Ignored failures",
         names: &[],
         applies: |it, context| {
@@ -447,6 +476,26 @@ pub(super) fn may_follow_from_scheduling(difference: &Difference) -> bool {
         Kind::Configuration | Kind::Exit | Kind::Rest | Kind::Unclean => false,
         _ => true,
     }
+}
+
+/// Whether a difference is only in notifications, in a step in which an agent changed a promotion
+/// score. That change aborts the transition at a point that depends on timing.
+pub(super) fn may_follow_from_abort(difference: &Difference, facts: &Facts) -> bool {
+    let changes_score = facts.keys().any(|key| {
+        key.name == "OCF_RESKEY_scores"
+            && (key.call.ends_with(":start") || key.call.ends_with(":stop"))
+    });
+    let [theirs, ours] = [&difference.pacemaker, &difference.systole].map(|calls| {
+        let mut calls = words(calls.as_deref());
+        calls.retain(|call| !call.starts_with("pre-") && !call.starts_with("post-"));
+        calls
+    });
+    changes_score
+        && match difference.key.kind {
+            Kind::Calls => theirs == ours,
+            Kind::Environment => difference.key.name.contains("_notify_"),
+            _ => false,
+        }
 }
 
 /// Returns the resources for which the output of `systole watch` shows different actions, other

@@ -155,7 +155,7 @@ fn sequences() -> Vec<(String, Sequence)> {
 enum Outcome {
     /// All steps were compared, with only accepted differences.
     Equal,
-    /// Pacemaker gave each of Systole's differing results in another run.
+    /// Other runs showed that each difference depends on timing.
     Race,
     /// The comparison ended early without an unexplained difference: the schedulers' versions
     /// decided differently, or Pacemaker did not come to rest.
@@ -181,11 +181,16 @@ struct Report {
 }
 
 /// Returns the differences of all runs, except those for which Pacemaker gave Systole's result in
-/// some run.
+/// some run, and those that the timing of an abort explains and that some run did not have.
 fn unexplained(runs: &[Run]) -> BTreeSet<&Difference> {
     let is_race = |difference: &Difference| {
         let mut steps = runs.iter().filter_map(|run| run.facts.get(difference.step));
-        steps.any(|[pacemaker, _]| pacemaker.get(&difference.key) == difference.systole.as_ref())
+        steps.any(|[pacemaker, systole]| {
+            let theirs = pacemaker.get(&difference.key);
+            theirs == difference.systole.as_ref()
+                || theirs == systole.get(&difference.key)
+                    && accepted::may_follow_from_abort(difference, systole)
+        })
     };
     let all = runs.iter().flat_map(|run| &run.differences);
     all.filter(|difference| !is_race(difference)).collect()
