@@ -147,6 +147,16 @@ impl CachedResourceHistory {
         }
     }
 
+    /// Makes the successful reload of a promoted instance count as a promotion. Recorded as a
+    /// start, it would make the instance appear unpromoted until its next monitor.
+    pub(super) fn keep_role(&self, command: &OperationCommand, execution: &mut Execution) {
+        let is_reload = matches!(command.op.task, Verb::Reload | Verb::ReloadAgent);
+        let is_promotable = command.meta("promoted_max").is_some();
+        if is_reload && is_promotable && self.promoted && execution.op.task == Verb::Start {
+            execution.op.task = Verb::Promote;
+        }
+    }
+
     /// Records a reported result.
     pub(super) fn record_result(&mut self, command: &OperationCommand, execution: &Execution) {
         if command.op.task == Verb::Notify

@@ -754,6 +754,7 @@ impl Machine {
         if command.recordable()
             && let Some(rsc) = self.resources.get_mut(&command.op.rsc)
         {
+            rsc.history.keep_role(&command, &mut execution);
             rsc.history.record_result(&command, &execution);
         }
         effects.push(Effect::Report(Box::new(Report::Result(execution))));

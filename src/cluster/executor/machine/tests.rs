@@ -684,6 +684,21 @@ fn reload_is_recorded_as_start() {
 }
 
 #[test]
+fn reload_keeps_the_recorded_role() {
+    for (before, recorded) in [("promote", "promote"), ("demote", "start")] {
+        let mut harness = Harness::new();
+        let agent = "ocf:heartbeat:Dummy".parse().expect("agent");
+        harness.step_at(0, Event::Metadata(agent, None));
+        let meta = "CRM_meta_promoted_max=1";
+        harness.execute(0, &format!("a_{before}_0"), meta);
+        harness.finish_run(1, 1, 0);
+        harness.execute(2, "a_reload-agent_0", meta);
+        let expected = format!("result a_{recorded}_0 #2 0:0 @1000");
+        assert_eq!(harness.finish_run(3, 2, 0), expected);
+    }
+}
+
+#[test]
 fn connection_runs_no_agent_and_is_monitored_during_migration() {
     let mut harness = Harness::new();
     let agent = "agent=ocf:pacemaker:remote";
