@@ -291,15 +291,27 @@ const ACCEPTED: &[Accepted] = &[
                 let others = calls.iter().filter(|call| !is_teardown(call));
                 others.copied().collect::<Vec<_>>().join(" ")
             };
-            it.key.kind == Kind::Calls
-                && context.has_fencing()
+            let lists_fenced_node = |facts: &Facts| {
+                let mut key = it.key.clone();
+                "OCF_RESKEY_CRM_meta_notify_stop_uname".clone_into(&mut key.name);
+                let hosts = words(facts.get(&key).map(String::as_str));
+                let fencing = |host| Key::new(Kind::Calls, &format!("fencing on {host}"));
+                hosts.iter().any(|host| facts.contains_key(&fencing(host)))
+            };
+            context.has_fencing()
                 && context
                     .step
                     .fault
                     .as_ref()
                     .is_some_and(|fault| fault.action == "stop")
-                && theirs.len() < ours.len()
-                && others(&theirs) == others(&ours)
+                && match it.key.kind {
+                    Kind::Calls => theirs.len() < ours.len() && others(&theirs) == others(&ours),
+                    Kind::Environment => {
+                        it.key.name.contains("_notify_")
+                            && context.facts.each_ref().map(lists_fenced_node) == [false, true]
+                    }
+                    _ => false,
+                }
         },
     },
     Accepted {
