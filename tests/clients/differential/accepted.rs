@@ -254,6 +254,22 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
+        topic: "Stops when a node returns",
+        names: &[
+            "OCF_RESKEY_CRM_meta_notify_active_resource",
+            "OCF_RESKEY_CRM_meta_notify_active_uname",
+            "OCF_RESKEY_CRM_meta_notify_inactive_resource",
+            "OCF_RESKEY_CRM_meta_notify_stop_resource",
+            "OCF_RESKEY_CRM_meta_notify_stop_uname",
+        ],
+        applies: |it, context| {
+            let id = primitives_in(&it.key.subject);
+            let has_stopped = (context.facts[1].keys())
+                .any(|key| key.call.ends_with(":stop") && primitives_in(&key.subject) == id);
+            matches!(context.step.event, Event::Return) && has_stopped
+        },
+    },
+    Accepted {
         topic: "Notifications during a cleanup",
         names: &[],
         applies: |it, context| {
@@ -383,9 +399,7 @@ const ACCEPTED: &[Accepted] = &[
         ],
         applies: |it, context| {
             let (theirs, ours) = it.values();
-            context.has_fencing()
-                && it.key.call.ends_with(":post-stop")
-                && theirs.is_some_and(|member| words(ours).contains(&member))
+            context.has_fencing() && theirs.is_some_and(|member| words(ours).contains(&member))
         },
     },
     Accepted {
@@ -397,12 +411,20 @@ const ACCEPTED: &[Accepted] = &[
             };
             let (theirs, ours) = it.values();
             let theirs = theirs.unwrap_or_default();
+            let restarts_instead = context.facts[1].iter().any(|(key, calls)| {
+                key.kind == Kind::Calls
+                    && calls.contains("reload-agent")
+                    && (context.facts[0].get(key)).is_some_and(|it| !it.contains("reload-agent"))
+            });
+            let is_reloaded = ours.is_some_and(|it| it.contains("reload-agent"));
             line.contains("--set-parameter soft")
-                && primitives_in(&it.key.subject)
-                    .iter()
-                    .all(|id| primitives_in(line).contains(id))
+                && restarts_instead
                 && match it.key.kind {
-                    Kind::Calls => ours == Some(&theirs.replace("stop start", "reload-agent")),
+                    Kind::Calls if is_reloaded => {
+                        ours == Some(&theirs.replace("stop start", "reload-agent"))
+                    }
+                    // The restart extends to dependents.
+                    Kind::Calls => ours.is_none(),
                     Kind::Order => ours.is_none(),
                     _ => false,
                 }

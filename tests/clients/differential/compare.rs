@@ -246,10 +246,13 @@ impl Verdict {
             let mentioned = accepted::primitives_in(&difference.key.to_string());
             mentioned.iter().any(|id| resources.contains(id))
         };
-        // A stop that only Pacemaker has scheduled may fail, and then its node is fenced.
+        // An action that only Pacemaker has scheduled may fail, which can get its node fenced or
+        // put in standby.
         let has_extra_failure = self.unexplained.iter().any(|it| {
             let (theirs, ours) = it.values();
-            is_reported(it) && ours.is_none() && theirs.is_some_and(|it| it.contains("stop="))
+            let has_failed = it.key.name.starts_with("fail-count-")
+                || theirs.is_some_and(|it| it.contains("stop="));
+            is_reported(it) && ours.is_none() && has_failed
         });
         let explained = self.unexplained.extract_if(.., |difference| {
             accepted::may_follow_from_scheduling(difference)

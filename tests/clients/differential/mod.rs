@@ -212,7 +212,7 @@ fn repeat(name: &str, sequence: &Sequence, settings: &Settings) -> Result<Vec<Ru
         let open = unexplained(&runs);
         let is_complete = (runs.iter()).any(|run| {
             run.facts.len() > sequence.steps.len()
-                || (run.differences.is_empty() && !run.lacks_oracle)
+                || (run.differences.is_empty() && !(run.lacks_oracle && settings.is_sample))
         });
         let is_tolerated = settings.is_sample && !open.iter().any(|it| is_constant(it, &runs));
         match open.last() {
