@@ -61,6 +61,37 @@ pub fn schedule_cached(cib: &Element, input: &Input, cache: &mut SchedulerCache)
 /// Computes the transition from facts that were read from this CIB with this input.
 #[must_use]
 pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
+    let (mut outcome, mut has_cycle) = run_steps(facts, cib, input);
+    // A stop and a start can have other actions between them, and a live migration cannot.
+    // rules/actions §15
+    let mut moved = Vec::new();
+    while has_cycle
+        && let Some(rsc) = emit::migration_on_cycle(&outcome.plan, &outcome.graph)
+        && !moved.contains(&rsc)
+    {
+        moved.push(rsc);
+        outcome.facts.rscs[rsc].flags.migratable = false;
+        (outcome, has_cycle) = run_steps(outcome.facts, cib, input);
+    }
+    for rsc in &moved {
+        let resource = &mut outcome.facts.rscs[*rsc];
+        resource.flags.migratable = true;
+        let text = format!(
+            "{} is stopped and started, because its constraints do not allow a live migration now",
+            resource.id
+        );
+        let invalid = false;
+        outcome.warnings.push(Warning { text, invalid });
+    }
+    // With a remaining cycle, a stopped resource might never start again.
+    if has_cycle && !moved.is_empty() {
+        return run_steps(outcome.facts, cib, input).0;
+    }
+    outcome
+}
+
+/// Runs the steps after the facts. Also returns whether the graph has a dependency cycle.
+fn run_steps(facts: Facts, cib: &Element, input: &Input) -> (Outcome, bool) {
     let constraints = constraints::read(&facts, &upgrade::to_current_syntax(cib));
     let placement = assign::assign(&facts, &constraints, input.causes);
     let plan = actions::plan(&facts, &constraints, &placement, input.causes);
@@ -80,7 +111,9 @@ pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
         warnings.push(valid(text.to_owned()));
     }
     emit::break_probe_cycles(&mut graph);
-    warnings.extend(emit::describe_cycle(&plan, &graph).map(valid));
+    let cycle = emit::describe_cycle(&plan, &graph);
+    let has_cycle = cycle.is_some();
+    warnings.extend(cycle.map(valid));
     let placed = facts
         .rscs
         .indexes()
@@ -95,7 +128,7 @@ pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
     if input.causes {
         collect_causes::collect_all(&mut causes, &facts, &plan);
     }
-    Outcome {
+    let outcome = Outcome {
         graph,
         summary,
         scores: placement.lines,
@@ -104,7 +137,8 @@ pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
         facts,
         placed,
         plan,
-    }
+    };
+    (outcome, has_cycle)
 }
 
 #[cfg(test)]

@@ -3,9 +3,11 @@
 //! guest node must stop before the node's container stops. Ordering the container after one of
 //! those resources requires the opposite stop order.
 //!
-//! A cycle through a stop that waits for a probe is broken there. Any other cycle stays, and a
-//! warning tells the operator which orderings to check.
+//! A cycle through a stop that waits for a probe is broken there, and one through a live migration
+//! by moving the resource with a stop and a start. Any other cycle stays, and a warning tells the
+//! operator which orderings to check.
 
+use super::super::RscIdx;
 use super::super::actions::plan::{ActIdx, Plan};
 use crate::graph::{Action, Graph};
 use crate::terms::Verb;
@@ -27,6 +29,13 @@ pub(in super::super) fn break_probe_cycles(graph: &mut Graph) {
             synapse.inputs.retain(|input| *input != probe);
         }
     }
+}
+
+/// Returns a resource whose live migration cannot begin because it lies on a cycle.
+pub(in super::super) fn migration_on_cycle(plan: &Plan, graph: &Graph) -> Option<RscIdx> {
+    let cycle = find_cycle(graph)?;
+    let migration = cycle.iter().find(|it| it.task == Verb::MigrateTo)?;
+    plan.get(ActIdx(migration.id.0 - 1)).rsc
 }
 
 /// Returns a warning that describes a dependency cycle, if there is one.
