@@ -19,7 +19,7 @@ pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
     input.causes = false;
     let outcome = schedule(cib.root(), &input);
     let actions = outcome.graph.actions();
-    let actions = actions.filter(|it| is_awaited(it, &outcome)).count();
+    let actions = actions.filter(|it| is_awaited(it, &outcome, cib)).count();
     let facts = &outcome.facts;
     let mut lines: Vec<String> = facts
         .rscs
@@ -44,9 +44,16 @@ pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
 }
 
 /// Whether an action keeps the cluster from being idle. Some are scheduled again after they ran:
-/// pseudo actions when utilization is in use, the notifications of a blocked action, and the monitor
-/// of an unmanaged resource whose failure has expired.
-fn is_awaited(action: &Action, outcome: &Outcome) -> bool {
+/// pseudo actions when utilization is in use, the notifications of a blocked action, the cancellation
+/// of a failed monitor, and the monitor of an unmanaged resource whose failure has expired.
+fn is_awaited(action: &Action, outcome: &Outcome, cib: &Cib) -> bool {
+    if action.task == Verb::Cancel {
+        let entry = || {
+            let state = (cib.status()?).child_by_id("node_state", &action.node.as_ref()?.uuid)?;
+            state.find_id(&action.cancels()?.to_string())
+        };
+        return entry().is_some();
+    }
     let is_unmanaged = || {
         let (facts, rsc) = (&outcome.facts, action.rsc.as_ref()?);
         let index = facts.rsc_by_id(rsc.long_id.as_ref().unwrap_or(&rsc.id).as_str())?;
@@ -72,7 +79,7 @@ pub fn summary(outcome: &Outcome) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn cib_with_expired_failure(is_managed: bool) -> Cib {
+    fn cib_with_failure(entry: &str, meta: &str, value: bool) -> Cib {
         let op = |id, task, interval, call, rc| {
             format!(
                 r#"<lrm_rsc_op id="{id}" operation_key="r_{task}_{interval}" operation="{task}"
@@ -81,14 +88,13 @@ mod tests {
                 op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>"#
             )
         };
-        let history =
-            op("r_last_0", "start", 0, 1, 0) + &op("r_last_failure_0", "monitor", 5000, 2, 1);
+        let history = op("r_last_0", "start", 0, 1, 0) + &op(entry, "monitor", 5000, 2, 1);
         let text = format!(
             r#"<cib validate-with="pacemaker-3.9" have-quorum="1"><configuration><crm_config>
             <cluster_property_set id="o"><nvpair id="f" name="stonith-enabled" value="false"/>
             </cluster_property_set></crm_config><nodes><node id="1" uname="h1"/></nodes><resources>
             <primitive id="r" class="ocf" provider="x" type="S"><meta_attributes id="m">
-            <nvpair id="a" name="is-managed" value="{is_managed}"/>
+            <nvpair id="a" name="{meta}" value="{value}"/>
             <nvpair id="b" name="failure-timeout" value="10s"/></meta_attributes>
             <operations><op id="c" name="monitor" interval="5s"/></operations></primitive>
             </resources><constraints/></configuration><status>
@@ -100,14 +106,25 @@ mod tests {
     }
 
     #[test]
+    fn cancellation_is_awaited_only_until_the_entry_of_the_monitor_is_gone() {
+        let is_settled_with = |entry| is_settled(&cib_with_failure(entry, "maintenance", true));
+        assert!(!is_settled_with("r_monitor_5000"));
+        assert!(is_settled_with("r_last_failure_0"));
+    }
+
+    #[test]
     fn expired_failure_of_an_unmanaged_resource_is_not_awaited() {
-        let unmanaged = cib_with_expired_failure(false);
+        let unmanaged = cib_with_failure("r_last_failure_0", "is-managed", false);
         assert!(
             !schedule(unmanaged.root(), &clock::input_at(2_000))
                 .graph
                 .is_empty()
         );
         assert_eq!(describe_remaining_actions(&unmanaged), None);
-        assert!(!is_settled(&cib_with_expired_failure(true)));
+        assert!(!is_settled(&cib_with_failure(
+            "r_last_failure_0",
+            "is-managed",
+            true
+        )));
     }
 }

@@ -506,7 +506,7 @@ impl CoordinatorMachine {
             return; // The input changed during planning: `drive` replans.
         }
         self.set_recheck(now, &graph);
-        if graph.is_empty() || self.only_repeats_notifications(&graph) {
+        if graph.is_empty() || self.only_repeats_unrecorded(&graph) {
             self.repeats.reset();
             self.probed_again.clear();
             effects.push(Effect::Settled {

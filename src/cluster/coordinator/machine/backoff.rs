@@ -92,10 +92,14 @@ impl RepeatTracker {
 }
 
 impl CoordinatorMachine {
-    /// Whether the plan only repeats notifications that the previous transition has sent. The
-    /// policy engine schedules a pre-notification for as long as its action is blocked.
-    pub(super) fn only_repeats_notifications(&self, graph: &Graph) -> bool {
-        let is_repeat = |it: &Action| it.task == Verb::Notify && self.repeats.was_planned(it);
+    /// Whether the plan only repeats actions that the previous transition has completed and that
+    /// leave no record. The policy engine schedules a pre-notification for as long as its action is
+    /// blocked, and the cancellation of a monitor for as long as its failure is in the history.
+    pub(super) fn only_repeats_unrecorded(&self, graph: &Graph) -> bool {
+        let is_repeat = |it: &Action| {
+            let is_cancelled = it.task == Verb::Cancel && !self.cancel_target_exists(it);
+            (it.task == Verb::Notify || is_cancelled) && self.repeats.was_planned(it)
+        };
         let mut real = (graph.actions().filter(|it| it.kind != ActionKind::Pseudo)).peekable();
         self.last_plan_reason == PlanReason::Complete
             && real.peek().is_some()

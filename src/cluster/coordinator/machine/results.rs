@@ -214,7 +214,7 @@ impl CoordinatorMachine {
         }
     }
 
-    fn cancel_target_exists(&self, cancel: &Action) -> bool {
+    pub(super) fn cancel_target_exists(&self, cancel: &Action) -> bool {
         let (Some(node), Some(op)) = (&cancel.node, cancel.cancels()) else {
             return false;
         };

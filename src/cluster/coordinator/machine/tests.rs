@@ -437,9 +437,12 @@ fn cancel_completes_despite_last_failure_entry() {
     let mut cancel = run(1, "cancel", 2, &[]);
     let operation = ("CRM_meta_operation".into(), "monitor".into());
     cancel.action.attributes = vec![interval(), operation];
-    w.plan(vec![cancel]);
+    w.plan(vec![cancel.clone()]);
     w.step(Event::Tick);
     assert_eq!(w.machine.status().in_flight, Vec::<String>::new());
+    w.commands.clear();
+    w.plan(vec![cancel]);
+    assert!(w.commands.is_empty() && !w.machine.status().busy);
 }
 
 #[test]
