@@ -241,6 +241,32 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
+        topic: "Inconclusive probe of a started resource",
+        names: &[],
+        applies: |it, context| {
+            let [pacemaker, systole] = context.facts;
+            let is_left_running = |(key, calls): &(&Key, &String)| {
+                key.kind == Kind::Calls
+                    && matches!(calls.as_str(), "probe=2" | "probe=5")
+                    && systole.contains_key(&Key::new(Kind::Service, &key.subject))
+            };
+            let left = pacemaker.iter().filter(is_left_running);
+            let mut blocked = left
+                .flat_map(|(key, _)| primitives_in(&key.subject))
+                .collect();
+            add_dependents(&mut blocked, systole);
+            let is_blocked = |id| blocked.contains(&id);
+            match it.key.kind {
+                Kind::Rest => !blocked.is_empty(),
+                Kind::Service => {
+                    it.systole.is_none()
+                        && primitives_in(&it.key.subject).into_iter().any(is_blocked)
+                }
+                _ => false,
+            }
+        },
+    },
+    Accepted {
         topic: "Repeated notifications",
         names: &[],
         applies: |it, context| {
@@ -549,6 +575,36 @@ pub(super) fn scheduled_differently(watch: &str) -> BTreeSet<String> {
     actions
         .flat_map(|(action, _)| primitives_in(action))
         .collect()
+}
+
+/// Adds the resources that are colocated with these, or ordered after them, and so follow their
+/// moves and restarts.
+pub(super) fn add_dependents(resources: &mut BTreeSet<String>, facts: &Facts) {
+    let mut edges: Vec<(&str, &str)> = Vec::new();
+    for (key, element) in facts.iter().filter(|it| it.0.kind == Kind::Configuration) {
+        let value = |name: &str| {
+            element
+                .split_once(&format!("\"{name}\": \""))?
+                .1
+                .split('"')
+                .next()
+        };
+        match words(Some(element))[..] {
+            ["primitive" | "group", _, parent, ..] if parent != "resources" => {
+                edges.extend([(parent, &*key.subject), (&*key.subject, parent)]);
+            }
+            ["rsc_colocation", ..] => edges.extend(value("with-rsc").zip(value("rsc"))),
+            ["rsc_order", ..] if value("kind") != Some("Optional") => {
+                edges.extend(value("first").zip(value("then")));
+            }
+            _ => {}
+        }
+    }
+    while let Some((_, dependent)) =
+        (edges.iter()).find(|(from, to)| resources.contains(*from) && !resources.contains(*to))
+    {
+        resources.insert((*dependent).to_owned());
+    }
 }
 
 /// Returns the IDs of the generated primitives that a text mentions.

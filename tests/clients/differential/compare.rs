@@ -128,9 +128,17 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
         let mut responses = request_both(&mut sides, &Request::Step(step.clone()))?;
         let mut verdict = Verdict::new(number, step, &responses, before);
         if verdict.facts[0][&Key::new(Kind::Rest, "")] != "true" {
-            let rests = &verdict.facts[1][&Key::new(Kind::Rest, "")];
-            run.notes +=
-                &format!("step {number}: Pacemaker does not come to rest; Systole does: {rests}\n");
+            let key = Key::new(Kind::Rest, "");
+            run.notes += &format!("step {number}: Pacemaker does not come to rest\n");
+            // Systole must come to rest all the same.
+            if verdict.facts[1][&key] != "true" {
+                run.differences.push(Difference {
+                    step: number,
+                    key,
+                    pacemaker: None,
+                    systole: Some("false".to_owned()),
+                });
+            }
             run.lacks_oracle = true;
             break;
         }
@@ -241,7 +249,8 @@ impl Verdict {
 
     /// Accepts the differences of the resources that `systole watch` reports, and lists them.
     fn accept_scheduling(&mut self, watch: &str) -> String {
-        let resources = accepted::scheduled_differently(watch);
+        let mut resources = accepted::scheduled_differently(watch);
+        accepted::add_dependents(&mut resources, &self.facts[1]);
         let is_reported = |difference: &Difference| {
             let mentioned = accepted::primitives_in(&difference.key.to_string());
             mentioned.iter().any(|id| resources.contains(id))
