@@ -266,7 +266,9 @@ impl fmt::Display for WaitReason<'_> {
         if !running.is_empty() {
             write!(f, "; in progress: {}", running.join(", "))?;
         } else if !active.is_empty() && !self.stops_locally {
-            f.write_str("; waiting for dependent resources to stop first")?;
+            f.write_str(
+                "; waiting for dependent resources to stop first, or for a cleanup if blocked",
+            )?;
         }
         Ok(())
     }
@@ -427,7 +429,12 @@ impl UnmanagedCache {
         let same = now.zip(self.configuration.as_ref());
         if !same.is_some_and(|(now, cached)| now.ptr_eq(cached)) {
             let facts = facts::read(cib.root(), &crate::clock::input_at(wall_s()));
-            let all = facts.rscs.iter().filter(|rsc| !rsc.flags.managed);
+            // A node that leaves with a resource blocked by a failure would be fenced.
+            let must_stop = |rsc: &&facts::Rsc| {
+                let is_blocked = rsc.flags.blocked && !rsc.flags.maintenance;
+                rsc.flags.managed || is_blocked && facts.options.fencing_enabled
+            };
+            let all = facts.rscs.iter().filter(|rsc| !must_stop(rsc));
             self.names = all.map(|rsc| rsc.id.to_string()).collect();
             // The executor names an anonymous clone instance without its instance number. Consider
             // only local instances, because a local instance may be managed while an instance on
@@ -436,11 +443,8 @@ impl UnmanagedCache {
                 let mut nodes = rsc.active.iter();
                 nodes.any(|active| facts.nodes[*active].name == *node)
             };
-            let (managed, unmanaged): (Vec<_>, Vec<_>) = facts
-                .rscs
-                .iter()
-                .filter(is_local)
-                .partition(|rsc| rsc.flags.managed);
+            let (managed, unmanaged): (Vec<_>, Vec<_>) =
+                facts.rscs.iter().filter(is_local).partition(must_stop);
             let bases = unmanaged.iter().map(|rsc| rsc.id.base());
             let bases = bases.filter(|base| managed.iter().all(|rsc| rsc.id.base() != *base));
             self.names.extend(bases.map(str::to_owned));
@@ -493,6 +497,29 @@ mod tests {
             let mut cache = UnmanagedCache::default();
             let names = cache.names(&cib, &node.into());
             assert_eq!(names.iter().any(|it| it == "web"), is_unmanaged, "{node}");
+        }
+    }
+
+    #[test]
+    fn blocked_resource_is_waited_for_if_leaving_it_causes_fencing() {
+        for has_fencing in [true, false] {
+            let text = format!(
+                "<cib have-quorum='1'><configuration><crm_config><cluster_property_set id='o'>\
+                 <nvpair id='f' name='stonith-enabled' value='{has_fencing}'/>\
+                 </cluster_property_set></crm_config><nodes><node id='1' uname='h1'/></nodes>\
+                 <resources><primitive id='db' class='ocf' provider='systole' type='Dummy'>\
+                 <operations><op id='m' name='monitor' interval='1s' on-fail='block'/></operations>\
+                 </primitive></resources><constraints/></configuration><status><node_state id='1' \
+                 uname='h1' in_ccm='true' crmd='online' join='member' expected='member'>\
+                 <lrm id='1'><lrm_resources><lrm_resource id='db' class='ocf' provider='systole' \
+                 type='Dummy'><lrm_rsc_op id='db_last_failure_0' operation='monitor' call-id='1' \
+                 operation_key='db_monitor_1000' rc-code='1' op-status='0' interval='1000' \
+                 transition-key='1:1:0:x'/></lrm_resource></lrm_resources></lrm></node_state>\
+                 </status></cib>"
+            );
+            let cib = Cib::parse(text, &crate::xml::Limits::CIB).expect("well-formed");
+            let mut cache = UnmanagedCache::default();
+            assert_eq!(cache.names(&cib, &"h1".into()).is_empty(), has_fencing);
         }
     }
 
