@@ -1,9 +1,8 @@
 //! The intended differences. Each is a row of a table in `docs/pacemaker-differences.md`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use regex::Regex;
-
+use super::causes::{add_dependents, primitives_in, words};
 use super::compare::Difference;
 use super::facts::{Facts, Key, Kind};
 use super::sequence::{Event, Step};
@@ -26,6 +25,11 @@ impl Context<'_> {
     fn has_fencing(&self) -> bool {
         let mut keys = self.facts[1].keys();
         keys.any(|key| key.kind == Kind::Calls && key.subject.starts_with("fencing "))
+    }
+
+    fn had_property(&self, name: &str, value: &str) -> bool {
+        let key = Key::new(Kind::Configuration, name);
+        (self.before.and_then(|facts| facts.get(&key))).is_some_and(|it| it == value)
     }
 
     fn is_cleanup(&self) -> bool {
@@ -241,6 +245,24 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
+        topic: "Node lost in maintenance mode",
+        names: &[],
+        applies: |it, context| {
+            it.key == Key::new(Kind::Rest, "")
+                && matches!(context.step.event, Event::Crash(_))
+                && context.had_property("maintenance-mode", "true")
+                && context.had_property("stonith-enabled", "false")
+        },
+    },
+    Accepted {
+        topic: "Shutdown with a blocked resource",
+        names: &[],
+        applies: |it, context| {
+            matches!(it.values(), (Some("hangs"), Some("shut down")))
+                && context.had_property("stonith-enabled", "false")
+        },
+    },
+    Accepted {
         topic: "Inconclusive probe of a started resource",
         names: &[],
         applies: |it, context| {
@@ -442,6 +464,10 @@ const ACCEPTED: &[Accepted] = &[
                     && calls.contains("reload-agent")
                     && (context.facts[0].get(key)).is_some_and(|it| !it.contains("reload-agent"))
             });
+            let mut affected = primitives_in(line).into_iter().collect();
+            add_dependents(&mut affected, &context.facts[1]);
+            let is_affected = |id: &String| affected.contains(id);
+            let ids = primitives_in(&it.key.subject);
             let is_reloaded = ours.is_some_and(|it| it.contains("reload-agent"));
             line.contains("--set-parameter soft")
                 && restarts_instead
@@ -449,9 +475,11 @@ const ACCEPTED: &[Accepted] = &[
                     Kind::Calls if is_reloaded => {
                         ours == Some(&theirs.replace("stop start", "reload-agent"))
                     }
-                    // The restart extends to dependents.
-                    Kind::Calls => ours.is_none(),
-                    Kind::Order => ours.is_none(),
+                    Kind::Calls | Kind::Order => ours.is_none() && ids.iter().any(is_affected),
+                    // A dependent may start again on another node.
+                    Kind::Service | Kind::Monitors => {
+                        ids != primitives_in(line) && ids.iter().any(is_affected)
+                    }
                     _ => false,
                 }
         },
@@ -494,10 +522,6 @@ const ACCEPTED: &[Accepted] = &[
     },
 ];
 
-fn words(text: Option<&str>) -> Vec<&str> {
-    text.into_iter().flat_map(|it| it.split(' ')).collect()
-}
-
 /// Removes each pre-notification that is sent again before any other kind of call.
 fn without_repeats(calls: Vec<&str>) -> Vec<&str> {
     let is_repeated = |index: usize| {
@@ -527,92 +551,6 @@ pub(super) fn find(difference: &Difference, context: &Context<'_>) -> Option<&'s
         (accepted.names.is_empty() || accepted.names.iter().any(matches))
             && (accepted.applies)(difference, context)
     })
-}
-
-/// Whether a different decision of the scheduler can cause this difference.
-pub(super) fn may_follow_from_scheduling(difference: &Difference) -> bool {
-    match difference.key.kind {
-        Kind::Environment => difference.key.name.contains("_notify_"),
-        Kind::Configuration | Kind::Exit | Kind::Rest | Kind::Unclean => false,
-        _ => true,
-    }
-}
-
-/// Whether a difference is only in notifications, in a step in which an agent changed a promotion
-/// score. That change aborts the transition at a point that depends on timing.
-pub(super) fn may_follow_from_abort(difference: &Difference, facts: &Facts) -> bool {
-    let changes_score = facts.keys().any(|key| {
-        key.name == "OCF_RESKEY_scores"
-            && (key.call.ends_with(":start") || key.call.ends_with(":stop"))
-    });
-    let [theirs, ours] = [&difference.pacemaker, &difference.systole].map(|calls| {
-        let mut calls = words(calls.as_deref());
-        calls.retain(|call| !call.starts_with("pre-") && !call.starts_with("post-"));
-        calls
-    });
-    changes_score
-        && match difference.key.kind {
-            Kind::Calls => theirs == ours,
-            Kind::Environment => difference.key.name.contains("_notify_"),
-            _ => false,
-        }
-}
-
-/// Returns the resources for which the output of `systole watch` shows different actions, other
-/// than in the numbers of clone instances.
-pub(super) fn scheduled_differently(watch: &str) -> BTreeSet<String> {
-    let instance_number = Regex::new(r":\d+").unwrap();
-    let watch = instance_number.replace_all(watch, "");
-    let mut balance: BTreeMap<&str, i32> = BTreeMap::new();
-    for line in watch.lines().map(str::trim) {
-        for (stack, weight) in [("Pacemaker  ", 1), ("Systole    ", -1)] {
-            if let Some(action) = line.strip_prefix(stack) {
-                *balance.entry(action).or_default() += weight;
-            }
-        }
-    }
-    let actions = balance.into_iter().filter(|(_, sum)| *sum != 0);
-    actions
-        .flat_map(|(action, _)| primitives_in(action))
-        .collect()
-}
-
-/// Adds the resources that are colocated with these, or ordered after them, and so follow their
-/// moves and restarts.
-pub(super) fn add_dependents(resources: &mut BTreeSet<String>, facts: &Facts) {
-    let mut edges: Vec<(&str, &str)> = Vec::new();
-    for (key, element) in facts.iter().filter(|it| it.0.kind == Kind::Configuration) {
-        let value = |name: &str| {
-            element
-                .split_once(&format!("\"{name}\": \""))?
-                .1
-                .split('"')
-                .next()
-        };
-        match words(Some(element))[..] {
-            ["primitive" | "group", _, parent, ..] if parent != "resources" => {
-                edges.extend([(parent, &*key.subject), (&*key.subject, parent)]);
-            }
-            ["rsc_colocation", ..] => edges.extend(value("with-rsc").zip(value("rsc"))),
-            ["rsc_order", ..] if value("kind") != Some("Optional") => {
-                edges.extend(value("first").zip(value("then")));
-            }
-            _ => {}
-        }
-    }
-    while let Some((_, dependent)) =
-        (edges.iter()).find(|(from, to)| resources.contains(*from) && !resources.contains(*to))
-    {
-        resources.insert((*dependent).to_owned());
-    }
-}
-
-/// Returns the IDs of the generated primitives that a text mentions.
-pub(super) fn primitives_in(text: &str) -> Vec<String> {
-    let id = Regex::new(r"\b(r\d+|power)").unwrap();
-    id.find_iter(text)
-        .map(|it| it.as_str().to_owned())
-        .collect()
 }
 
 /// Checks that the page's table has exactly the accepted differences, with their variables.

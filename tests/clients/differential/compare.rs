@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use super::accepted::{self, Accepted};
+use super::causes;
 use super::facts::{Facts, Key, Kind};
 use super::nodes::{PATH, Stack};
 use super::sequence::{Event, HOSTS, Sequence, Step};
@@ -149,12 +150,12 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
         if verdict
             .unexplained
             .iter()
-            .any(accepted::may_follow_from_scheduling)
+            .any(causes::may_follow_from_scheduling)
         {
             sides[0].send(&Request::CompareSchedulers)?;
             let watch = sides[0].receive()?;
             // The exit code 2 means that the schedulers differ, and only by known changes.
-            if watch.facts[0].1 == "2" {
+            if watch.facts[0].1 == "2" || causes::begins_with_known_change(&watch.output) {
                 run.notes += &verdict.accept_scheduling(&watch.output);
             }
             if watch.output.contains("Pacemaker  ") || watch.output.contains("Systole    ") {
@@ -237,7 +238,10 @@ impl Verdict {
                 before,
             };
             match accepted::find(&difference, &context) {
-                Some(Accepted { topic, .. }) => drop(verdict.accepted.insert(topic)),
+                Some(Accepted { topic, .. }) => {
+                    verdict.has_diverged |= key.kind == Kind::Service;
+                    verdict.accepted.insert(topic);
+                }
                 None => {
                     verdict.has_diverged |= key.kind.is_state();
                     verdict.unexplained.push(difference);
@@ -249,10 +253,10 @@ impl Verdict {
 
     /// Accepts the differences of the resources that `systole watch` reports, and lists them.
     fn accept_scheduling(&mut self, watch: &str) -> String {
-        let mut resources = accepted::scheduled_differently(watch);
-        accepted::add_dependents(&mut resources, &self.facts[1]);
+        let mut resources = causes::scheduled_differently(watch);
+        causes::add_dependents(&mut resources, &self.facts[1]);
         let is_reported = |difference: &Difference| {
-            let mentioned = accepted::primitives_in(&difference.key.to_string());
+            let mentioned = causes::primitives_in(&difference.key.to_string());
             mentioned.iter().any(|id| resources.contains(id))
         };
         // An action that only Pacemaker has scheduled may fail, which can get its node fenced or
@@ -264,7 +268,7 @@ impl Verdict {
             is_reported(it) && ours.is_none() && has_failed
         });
         let explained = self.unexplained.extract_if(.., |difference| {
-            accepted::may_follow_from_scheduling(difference)
+            causes::may_follow_from_scheduling(difference)
                 && (has_extra_failure || is_reported(difference))
         });
         let explained: Vec<Difference> = explained.collect();

@@ -26,7 +26,7 @@ pub(super) enum Kind {
     Service,
     /// A lost node that awaits fencing, which does not happen in maintenance mode.
     Unclean,
-    /// An element of the resources or constraints.
+    /// An element of the resources or constraints, or a cluster property.
     Configuration,
     /// A node attribute, such as a fail count or promotion score.
     Attribute,
@@ -207,6 +207,11 @@ fn without_instance_numbers(environment: &BTreeMap<String, String>) -> BTreeMap<
 
 /// Adds the resources, constraints and node attributes of a CIB.
 pub(super) fn add_cib(facts: &mut Facts, cib: &Element) {
+    for name in ["maintenance-mode", "stonith-enabled"] {
+        let pair = cib.find_id(&format!("cib-bootstrap-options-{name}"));
+        let value = pair.and_then(|pair| pair.get("value"));
+        facts.extend(value.map(|it| (Key::new(Kind::Configuration, name), it.to_owned())));
+    }
     for section in ["resources", "constraints"] {
         let section = cib.descend(&["configuration", section]).unwrap();
         for parent in section.descendants() {

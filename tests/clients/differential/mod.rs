@@ -25,6 +25,7 @@
 //! Relative paths begin at the root of the repository.
 
 mod accepted;
+mod causes;
 mod compare;
 mod facts;
 mod generate;
@@ -189,7 +190,7 @@ fn unexplained(runs: &[Run]) -> BTreeSet<&Difference> {
             let theirs = pacemaker.get(&difference.key);
             theirs == difference.systole.as_ref()
                 || theirs == systole.get(&difference.key)
-                    && accepted::may_follow_from_abort(difference, systole)
+                    && causes::may_follow_from_abort(difference, systole)
         })
     };
     let all = runs.iter().flat_map(|run| &run.differences);
