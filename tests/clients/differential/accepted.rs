@@ -173,9 +173,16 @@ const ACCEPTED: &[Accepted] = &[
         topic: "Restart of a blocked resource",
         names: &[],
         applies: |it, context| {
-            let is_start =
-                |(key, calls): (&Key, &String)| key.kind == Kind::Calls && calls.contains("start");
-            matches!(&context.step.event, Event::Command { line, .. } if line.contains("--restart"))
+            let Event::Command { line, .. } = &context.step.event else {
+                return false;
+            };
+            let named = primitives_in(line);
+            let is_start = |(key, calls): (&Key, &String)| {
+                key.kind == Kind::Calls
+                    && words(Some(calls)).contains(&"start")
+                    && (named.is_empty() || named == primitives_in(&key.subject))
+            };
+            line.contains("--restart")
                 && it.key.kind == Kind::Exit
                 && it.values() == (Some("0"), Some("1"))
                 && !context.facts[0].iter().any(is_start)
@@ -447,7 +454,13 @@ const ACCEPTED: &[Accepted] = &[
         ],
         applies: |it, context| {
             let (theirs, ours) = it.values();
-            context.has_fencing() && theirs.is_some_and(|member| words(ours).contains(&member))
+            context.has_fencing()
+                && theirs.is_some_and(|member| {
+                    words(ours).contains(&member)
+                        || [member, ours.unwrap_or_default()]
+                            .iter()
+                            .all(|list| primitives_in(list).len() == 1)
+                })
         },
     },
     Accepted {
@@ -459,29 +472,43 @@ const ACCEPTED: &[Accepted] = &[
             };
             let (theirs, ours) = it.values();
             let theirs = theirs.unwrap_or_default();
-            let restarts_instead = context.facts[1].iter().any(|(key, calls)| {
-                key.kind == Kind::Calls
-                    && calls.contains("reload-agent")
-                    && (context.facts[0].get(key)).is_some_and(|it| !it.contains("reload-agent"))
-            });
+            let has_reloaded =
+                (context.facts[1].keys()).any(|key| key.call.ends_with(":reload-agent"));
             let mut affected = primitives_in(line).into_iter().collect();
             add_dependents(&mut affected, &context.facts[1]);
             let is_affected = |id: &String| affected.contains(id);
             let ids = primitives_in(&it.key.subject);
             let is_reloaded = ours.is_some_and(|it| it.contains("reload-agent"));
             line.contains("--set-parameter soft")
-                && restarts_instead
+                && has_reloaded
                 && match it.key.kind {
                     Kind::Calls if is_reloaded => {
                         ours == Some(&theirs.replace("stop start", "reload-agent"))
                     }
-                    Kind::Calls | Kind::Order => ours.is_none() && ids.iter().any(is_affected),
+                    Kind::Calls | Kind::Order => {
+                        ours.is_none() && !theirs.contains("reload") && ids.iter().any(is_affected)
+                    }
                     // A dependent may start again on another node.
                     Kind::Service | Kind::Monitors => {
                         ids != primitives_in(line) && ids.iter().any(is_affected)
                     }
                     _ => false,
                 }
+        },
+    },
+    Accepted {
+        topic: "Role after a reload",
+        names: &[],
+        applies: |it, context| {
+            let service = Key::new(Kind::Service, &it.key.subject);
+            let was_reloaded_when_promoted = (context.before.and_then(|facts| facts.get(&service)))
+                .is_some_and(|state| state.starts_with("8 ") && !state.ends_with("soft=0"));
+            let mut theirs = words(it.pacemaker.as_deref());
+            theirs.retain(|call| *call != "promote");
+            it.key.kind == Kind::Calls
+                && was_reloaded_when_promoted
+                && !theirs.contains(&"demote")
+                && theirs == words(it.systole.as_deref())
         },
     },
     Accepted {
