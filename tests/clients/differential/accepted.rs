@@ -283,7 +283,7 @@ const ACCEPTED: &[Accepted] = &[
             let mut blocked = left
                 .flat_map(|(key, _)| primitives_in(&key.subject))
                 .collect();
-            add_dependents(&mut blocked, systole);
+            add_dependents(&mut blocked, pacemaker);
             let is_blocked = |id| blocked.contains(&id);
             match it.key.kind {
                 Kind::Rest => !blocked.is_empty(),
@@ -492,6 +492,29 @@ const ACCEPTED: &[Accepted] = &[
                     Kind::Service | Kind::Monitors => {
                         ids != primitives_in(line) && ids.iter().any(is_affected)
                     }
+                    _ => false,
+                }
+        },
+    },
+    Accepted {
+        topic: "Parameter change after a failed start",
+        names: &[],
+        applies: |it, context| {
+            let Event::Command { line, .. } = &context.step.event else {
+                return false;
+            };
+            let (theirs, ours) = it.values();
+            let mut calls = context.facts[0].keys();
+            line.contains("--set-parameter value")
+                && calls.any(|key| key.call.ends_with(":reload-agent"))
+                && match it.key.kind {
+                    Kind::Calls => {
+                        theirs
+                            .map(|it| it.replace("reload-agent", "stop start"))
+                            .as_deref()
+                            == ours
+                    }
+                    Kind::Order => theirs.is_none(),
                     _ => false,
                 }
         },
