@@ -135,9 +135,15 @@ const ACCEPTED: &[Accepted] = &[
             let is_intended = match name {
                 "value" | "soft" => it.systole.as_ref().is_some_and(is_in_use),
                 "OCF_CHECK_LEVEL" => it.systole.is_none(),
+                "scores" => it.pacemaker.is_none(),
                 _ => false,
             };
-            it.key.call.ends_with(":stop") && is_intended
+            // Without its parameters, the agent does not delete its promotion score.
+            let is_stale_score = it.systole.is_none()
+                && (name.strip_prefix("master-")).is_some_and(|id| {
+                    !context.facts[0].contains_key(&Key::new(Kind::Configuration, id))
+                });
+            it.key.call.ends_with(":stop") && is_intended || is_stale_score
         },
     },
     Accepted {
@@ -227,10 +233,18 @@ const ACCEPTED: &[Accepted] = &[
                         && value.contains(r#""on-fail": "ignore""#)
                 })
             };
-            it.key.name.starts_with("fail-count-")
-                && (it.key.name.contains("#monitor") || it.key.name.contains("#demote"))
-                && it.systole.is_none()
-                && primitives_in(&it.key.name).iter().any(is_ignored)
+            let is_count = |key: &Key| {
+                key.name.starts_with("fail-count-")
+                    && (key.name.contains("#monitor") || key.name.contains("#demote"))
+                    && !context.facts[1].contains_key(key)
+                    && primitives_in(&key.name).iter().any(is_ignored)
+            };
+            // The count can reach `migration-threshold`, so that only Pacemaker moves the resource.
+            let has_moved = matches!(&context.step.event, Event::SetState { resource, .. }
+                if is_ignored(resource) && primitives_in(&it.key.subject).contains(resource))
+                && context.facts[0].keys().any(is_count)
+                && !context.facts[1].keys().any(|key| key.kind == Kind::Calls);
+            is_count(&it.key) || has_moved && it.key.kind != Kind::Environment
         },
     },
     Accepted {
@@ -483,7 +497,11 @@ const ACCEPTED: &[Accepted] = &[
                 && has_reloaded
                 && match it.key.kind {
                     Kind::Calls if is_reloaded => {
-                        ours == Some(&theirs.replace("stop start", "reload-agent"))
+                        let is_reload =
+                            |it: &&str| *it == "reload-agent" || it.starts_with("monitor");
+                        let is_restart = |it: &&str| it.ends_with("stop") || it.ends_with("demote");
+                        words(ours).iter().all(is_reload)
+                            && words(Some(theirs)).iter().any(is_restart)
                     }
                     Kind::Calls | Kind::Order => {
                         ours.is_none() && !theirs.contains("reload") && ids.iter().any(is_affected)
