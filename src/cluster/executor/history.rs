@@ -152,7 +152,12 @@ impl CachedResourceHistory {
     pub(super) fn keep_role(&self, command: &OperationCommand, execution: &mut Execution) {
         let is_reload = matches!(command.op.task, Verb::Reload | Verb::ReloadAgent);
         let is_promotable = command.meta("promoted_max").is_some();
-        if is_reload && is_promotable && self.promoted && execution.op.task == Verb::Start {
+        // If `promote` has parameters of its own, this record does not match its definition, and
+        // the reload is scheduled again. Recording the repeat as a start ends that.
+        let is_repeat =
+            (self.done.as_ref()).is_some_and(|it| it.digests.all == execution.digests.all);
+        let is_promoted = is_promotable && self.promoted;
+        if is_reload && is_promoted && !is_repeat && execution.op.task == Verb::Start {
             execution.op.task = Verb::Promote;
         }
     }

@@ -692,9 +692,12 @@ fn reload_keeps_the_recorded_role() {
         let meta = "CRM_meta_promoted_max=1";
         harness.execute(0, &format!("a_{before}_0"), meta);
         harness.finish_run(1, 1, 0);
-        harness.execute(2, "a_reload-agent_0", meta);
+        let changed = format!("{meta} level=2");
+        harness.execute(2, "a_reload-agent_0", &changed);
         let expected = format!("result a_{recorded}_0 #2 0:0 @1000");
         assert_eq!(harness.finish_run(3, 2, 0), expected);
+        harness.execute(4, "a_reload-agent_0", &changed);
+        assert_eq!(harness.finish_run(5, 3, 0), "result a_start_0 #3 0:0 @1000");
     }
 }
 
