@@ -124,7 +124,7 @@ impl CoordinatorMachine {
 
 /// Whether an operation with this verb changes its resource's state. Resources that are ordered
 /// after that resource must wait until the operation ends.
-fn changes_state(verb: &Verb) -> bool {
+pub(super) fn changes_state(verb: &Verb) -> bool {
     match verb {
         Verb::Start | Verb::Promote | Verb::MigrateTo | Verb::MigrateFrom => true,
         Verb::Stop | Verb::Demote => true,

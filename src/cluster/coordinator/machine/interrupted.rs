@@ -1,12 +1,14 @@
 //! Commands that are in flight when a leader loses contact with its majority.
 //!
 //! A new term invalidates them. If the leader regains its majority in the same term, however, they
-//! are still valid and may not have reached their nodes yet. The coordinator then records them as
-//! pending before it plans, so that their resources do not start elsewhere as well.
+//! are still valid and may not have reached their nodes yet. The coordinator then records the
+//! activations as pending before it plans, so that their resources do not start elsewhere as well.
+//! Starts that depend on any of the commands, including a stop, wait for its outcome.
 
+use super::foreign_operations::changes_state;
 use super::*;
 
-/// A command that activates a resource and whose outcome is unknown.
+/// A command that changes a resource's state and whose outcome is unknown.
 #[derive(Debug)]
 pub(super) struct InterruptedCommand {
     term: Term,
@@ -36,7 +38,7 @@ impl CoordinatorMachine {
                 }
             });
         let commands: Vec<InterruptedCommand> = commands
-            .filter(|it| failure::pending_record(&it.action, &it.key).is_some())
+            .filter(|it| it.action.op().is_some_and(|op| changes_state(&op.task)))
             .collect();
         self.interrupted.extend(commands);
     }

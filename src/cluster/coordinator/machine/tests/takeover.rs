@@ -418,13 +418,13 @@ fn boot_id_of_already_joined_node_is_recorded() {
     assert_eq!(state.get(crate::coordinator::BOOT_ID_ATTRIBUTE), Some("77"));
 }
 
-/// The first start may reach its node only after the second has been sent.
+/// The first command may reach its node only after the second has been sent.
 #[test]
-fn start_in_flight_is_awaited_when_the_majority_returns_in_the_same_term() {
-    for (term, starts) in [(3, 1), (4, 2)] {
+fn command_in_flight_is_awaited_when_the_majority_returns_in_the_same_term() {
+    for (task, term, commands) in [("start", 3, 1), ("stop", 3, 1), ("start", 4, 2)] {
         let mut w = World::new(&[]);
         w.lead();
-        w.plan(vec![run(1, "start", 2, &[])]);
+        w.plan(vec![run(1, task, 2, &[])]);
         for authority in [CommandAuthority::None, CommandAuthority::Leader(Term(term))] {
             w.step(Event::Authority(authority, w.cib.clone()));
         }
@@ -434,7 +434,7 @@ fn start_in_flight_is_awaited_when_the_majority_returns_in_the_same_term() {
         }
         w.plan(vec![run(1, "start", 3, &[])]);
         w.plan(vec![run(1, "start", 3, &[])]);
-        assert_eq!(w.commands.len(), starts, "term {term}");
+        assert_eq!(w.commands.len(), commands, "term {term}");
     }
 }
 
