@@ -276,14 +276,6 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
-        topic: "Shutdown with a blocked resource",
-        names: &[],
-        applies: |it, context| {
-            matches!(it.values(), (Some("hangs"), Some("shut down")))
-                && context.had_property("stonith-enabled", "false")
-        },
-    },
-    Accepted {
         topic: "Inconclusive probe of a started resource",
         names: &[],
         applies: |it, context| {
