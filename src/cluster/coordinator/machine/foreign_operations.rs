@@ -54,15 +54,10 @@ impl CoordinatorMachine {
         })
     }
 
-    /// Tracks a command whose node became unresponsive but may still execute it. Commands for
-    /// remote nodes are not tracked, because a remote node is queried only about operations that
-    /// the CIB records (`daemon/remote/write.rs`). If a tracked command had never reached the
-    /// remote node, the coordinator would wait for its outcome forever.
+    /// Tracks a command whose node became unresponsive but may still execute it.
     pub(super) fn track_abandoned(&mut self, action: &Action, key: &TransitionKey) {
-        if let (None, Some(node), Some(op)) = (&action.router, &action.node, action.op())
-            && changes_state(&op.task)
-        {
-            let at = (node.uuid.to_string(), op.rsc.to_string());
+        if let Some((node, op)) = awaitable_operation(action) {
+            let at = (node, op.rsc.to_string());
             self.abandoned.insert(at, (op, key.clone()));
         }
     }
@@ -120,6 +115,15 @@ impl CoordinatorMachine {
         host.and_then(|host| self.id_of(&NodeName::from(host)))
             .is_some_and(|id| alive(&id))
     }
+}
+
+/// Returns the node id and the operation of an action whose outcome dependents must await. Actions
+/// on remote nodes are excluded, because a remote node is queried only about operations that the
+/// CIB records (`daemon/remote/write.rs`). The wait for an undelivered command would never end.
+pub(super) fn awaitable_operation(action: &Action) -> Option<(String, OpKey)> {
+    let node = action.node.as_ref().filter(|_| action.router.is_none())?;
+    let op = action.op().filter(|op| changes_state(&op.task))?;
+    Some((node.uuid.to_string(), op))
 }
 
 /// Whether an operation with this verb changes its resource's state. Resources that are ordered

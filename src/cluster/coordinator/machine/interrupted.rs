@@ -5,7 +5,7 @@
 //! activations as pending before it plans, so that their resources do not start elsewhere as well.
 //! Starts that depend on any of the commands, including a stop, wait for its outcome.
 
-use super::foreign_operations::changes_state;
+use super::foreign_operations::{awaitable_operation, changes_state};
 use super::*;
 
 /// A command that changes a resource's state and whose outcome is unknown.
@@ -14,36 +14,54 @@ pub(super) struct InterruptedCommand {
     term: Term,
     /// The node that executes it, and the incarnation that it was sent to.
     executor: Option<(NodeId, u64)>,
-    action: Action,
     key: TransitionKey,
+    /// Its node's id and its operation, if its outcome can be awaited.
+    awaited: Option<(String, OpKey)>,
+    /// The pending record of an activation that has none yet.
+    record: Option<Command>,
 }
 
 impl CoordinatorMachine {
-    /// Saves the commands in flight. Call this before the authority changes.
+    /// Saves the commands in flight, including abandoned ones. Call this before the authority
+    /// changes.
     pub(super) fn save_interrupted_commands(&mut self) {
-        let (CommandAuthority::Leader(term), State::Executing(t)) = (self.authority, &self.state)
-        else {
+        let CommandAuthority::Leader(term) = self.authority else {
             return;
         };
-        let actions = t.execution.in_flight();
-        let commands = actions
-            .filter(|action| action.kind == ActionKind::Resource)
-            .map(|action| {
-                let id = dispatch::executor_node(action).and_then(|name| self.id_of(name));
-                InterruptedCommand {
+        let executor = |id: Option<NodeId>| Some((id?, *self.incarnations.get(&id?)?));
+        let mut commands = Vec::new();
+        for ((node, _), (op, key)) in &self.abandoned {
+            if !self.interrupted.iter().any(|it| it.key == *key) {
+                commands.push(InterruptedCommand {
                     term,
-                    executor: id.and_then(|id| Some((id, *self.incarnations.get(&id)?))),
-                    action: action.clone(),
-                    key: transition_key(&self.uuid, t.number, action),
-                }
+                    executor: executor(node.parse().ok().map(NodeId)),
+                    key: key.clone(),
+                    awaited: Some((node.clone(), op.clone())),
+                    record: None,
+                });
+            }
+        }
+        if let State::Executing(t) = &self.state {
+            let actions = t.execution.in_flight().filter(|it| {
+                it.kind == ActionKind::Resource && it.op().is_some_and(|op| changes_state(&op.task))
             });
-        let commands: Vec<InterruptedCommand> = commands
-            .filter(|it| it.action.op().is_some_and(|op| changes_state(&op.task)))
-            .collect();
+            for action in actions {
+                let id = dispatch::executor_node(action).and_then(|name| self.id_of(name));
+                let key = transition_key(&self.uuid, t.number, action);
+                commands.push(InterruptedCommand {
+                    term,
+                    executor: executor(id),
+                    awaited: awaitable_operation(action),
+                    record: failure::pending_record(action, &key),
+                    key,
+                });
+            }
+        }
         self.interrupted.extend(commands);
     }
 
-    /// Records the saved commands that are still valid in `term` and that the CIB does not show.
+    /// Records and awaits the saved commands that are still valid in `term` and that the CIB does
+    /// not show.
     pub(super) fn record_interrupted_commands(&mut self, term: Term, effects: &mut Vec<Effect>) {
         let status = self.cib.status();
         self.interrupted.retain(|command| {
@@ -52,26 +70,32 @@ impl CoordinatorMachine {
             command.term == term && !elements.any(|it| it.get("transition-key") == Some(&key))
         });
         let records: Vec<Command> = (self.interrupted.iter())
-            .filter_map(|it| failure::pending_record(&it.action, &it.key))
+            .filter_map(|it| it.record.clone())
             .collect();
         for record in records {
             self.write(WritePurpose::Other, record, effects);
         }
+        // A node may execute a command before this leader hears it again.
+        self.await_interrupted_where(|_| true);
     }
 
     /// Awaits the outcome of the saved commands that this incarnation may still execute.
     pub(super) fn await_interrupted_commands(&mut self, id: NodeId, incarnation: u64) {
-        let commands = std::mem::take(&mut self.interrupted);
-        for command in &commands {
-            let is_valid = self.authority == CommandAuthority::Leader(command.term);
-            if is_valid && command.executor == Some((id, incarnation)) {
-                self.track_abandoned(&command.action, &command.key);
-            }
-        }
-        self.interrupted = commands;
+        self.await_interrupted_where(|it| it.executor == Some((id, incarnation)));
     }
 
-    /// Drops a saved command that the CIB now shows.
+    fn await_interrupted_where(&mut self, is_selected: impl Fn(&InterruptedCommand) -> bool) {
+        for command in self.interrupted.iter().filter(|it| is_selected(it)) {
+            if self.authority == CommandAuthority::Leader(command.term)
+                && let Some((node, op)) = command.awaited.clone()
+            {
+                let at = (node, op.rsc.to_string());
+                self.abandoned.insert(at, (op, command.key.clone()));
+            }
+        }
+    }
+
+    /// Drops a saved command that the CIB now shows, or that will not be executed.
     pub(super) fn forget_interrupted_command(&mut self, key: &TransitionKey) {
         self.interrupted.retain(|command| command.key != *key);
     }

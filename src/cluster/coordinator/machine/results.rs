@@ -161,6 +161,7 @@ impl CoordinatorMachine {
         effects: &mut Vec<Effect>,
     ) {
         self.resolve_abandoned(key);
+        self.forget_interrupted_command(key);
         let Some(id) = self.current_action_id(key) else {
             return;
         };

@@ -250,6 +250,30 @@ fn undelivered_abandoned_stop_blocks_nothing() {
     assert_eq!(w.commanded_resources_from(2), ["other", "web"]);
 }
 
+#[test]
+fn abandoned_stop_is_awaited_when_the_majority_returns_in_the_same_term() {
+    let alive = |incarnation| PeerLiveness::Alive { incarnation };
+    for (term, h2, is_awaited) in [
+        (3, alive(20), true),
+        (3, PeerLiveness::Suspect { heard: true }, true),
+        (3, alive(21), false),
+        (4, alive(20), false),
+    ] {
+        let (mut w, _) = abandoned_stop();
+        let other = Arc::clone(&w.commands[2]);
+        w.result(&other, 0);
+        for authority in [CommandAuthority::None, CommandAuthority::Leader(Term(term))] {
+            w.step(Event::Authority(authority, w.cib.clone()));
+        }
+        for (id, peer) in [(1, alive(10)), (2, h2), (3, alive(30))] {
+            w.step(Event::Peer(NodeId(id), peer));
+        }
+        w.plan(vec![start(1, "web")]);
+        w.plan(vec![start(1, "web")]);
+        assert_eq!(w.commands.len() == 3, is_awaited, "term {term}, {h2:?}");
+    }
+}
+
 /// Returns a new leader that has not heard h3 yet, where `vip` is stopping.
 fn new_leader_without_h3() -> World {
     let mut w = vip_then_web();
