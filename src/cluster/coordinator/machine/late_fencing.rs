@@ -38,13 +38,12 @@ impl CoordinatorMachine {
         state.get(BOOT_ID_ATTRIBUTE)?.parse().ok()
     }
 
-    /// Whether fencing ends a member's boot. A fabric device does not, and a watchdog or a poison
-    /// pill depends on the incarnation that serves it.
+    /// Whether fencing by a device ends a member's boot. A fabric device does not, and a poison pill
+    /// depends on the incarnation that reads it.
     pub(super) fn fencing_ends_boot(&self, name: &NodeName) -> bool {
         self.id_of(name).is_some_and(|id| {
-            let fences_itself = (self.expiry_policy_of(id))
-                .is_some_and(|it| it.watchdog_ms > 0 || !it.disks.is_empty());
-            !fences_itself && !join::state_of(&self.cib, id).is_some_and(join::is_unfenced)
+            let reads_pills = (self.expiry_policy_of(id)).is_some_and(|it| !it.disks.is_empty());
+            !reads_pills && !join::state_of(&self.cib, id).is_some_and(join::is_unfenced)
         })
     }
 

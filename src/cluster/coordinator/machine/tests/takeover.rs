@@ -278,6 +278,10 @@ fn tickets_are_dropped_only_when_no_member_stayed_up() {
 /// Returns whether h2 counts as fenced if it rejoins with this boot id while it is being fenced, and
 /// is lost again after `between`.
 fn is_covered_by_late_fencing(boot: u64, between: fn(&mut World)) -> bool {
+    is_covered_after("h1", boot, between)
+}
+
+fn is_covered_after(delegate: &str, boot: u64, between: fn(&mut World)) -> bool {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.restart(2, 21, 5, false);
@@ -287,12 +291,14 @@ fn is_covered_by_late_fencing(boot: u64, between: fn(&mut World)) -> bool {
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
     w.restart(2, 22, boot, false);
-    let result = Ok("h1".into());
+    let result = Ok(delegate.into());
     w.step(Event::Fenced { key, result });
     assert_eq!(w.state("2", "join").as_deref(), Some("member"));
     between(&mut w);
     w.step(lost());
-    w.state("2", "expected").as_deref() == Some("down")
+    let is_fenced = w.state("2", "expected").as_deref() == Some("down");
+    assert!(!is_fenced || ownership::owners_on(&w.cib, "2").next().is_none());
+    is_fenced
 }
 
 /// With a device that acts more slowly than the node boots, fencing it again would never end.
@@ -307,6 +313,15 @@ fn node_that_its_fencing_kills_after_a_reboot_is_not_fenced_again() {
 #[test]
 fn node_that_its_fencing_kills_after_a_daemon_restart_is_not_fenced_again() {
     assert!(is_covered_by_late_fencing(5, |_| {}));
+    assert!(is_covered_by_late_fencing(5, |w| {
+        let entry = ownership::identity_element("2", "vip").with("node", "h2");
+        w.write(&ownership::merge(entry));
+        assert_eq!(ownership::owners_on(&w.cib, "2").count(), 1);
+    }));
+    assert!(is_covered_by_late_fencing(5, |w| arm_watchdog(
+        w,
+        Disks::NONE
+    )));
 }
 
 #[test]
@@ -324,14 +339,23 @@ fn late_fencing_covers_no_boot_that_may_have_survived_it() {
             state.with("unfenced-boot-id", "5"),
         ));
     }));
-    assert!(!is_covered_by_late_fencing(5, |w| {
-        let policy = LeaseExpiryPolicy {
-            lets_go: true,
-            watchdog_ms: 5_000,
-            disks: Disks::NONE,
-        };
-        w.step(Event::Pledged(H2, policy));
-    }));
+    assert!(!is_covered_by_late_fencing(5, |w| arm_watchdog(
+        w,
+        Disks::new([None])
+    )));
+    assert!(!is_covered_after("watchdog", 5, |w| arm_watchdog(
+        w,
+        Disks::NONE
+    )));
+}
+
+fn arm_watchdog(w: &mut World, disks: Disks) {
+    let policy = LeaseExpiryPolicy {
+        lets_go: true,
+        watchdog_ms: 5_000,
+        disks,
+    };
+    w.step(Event::Pledged(H2, policy));
 }
 
 #[test]
