@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::seeded::{Bug, seeded};
-use crate::terms::ExecStatus;
+use crate::terms::{ExecStatus, OcfExit};
 
 impl CoordinatorMachine {
     pub(super) fn on_cib(&mut self, before: &Cib, after: Cib, effects: &mut Vec<Effect>) {
@@ -68,6 +68,26 @@ impl CoordinatorMachine {
         })
     }
 
+    /// Whether this graph is clearing the record of a probe that found its resource running. That
+    /// record sits in `last_failure`, so a parameter change clears it during the restart. An abort
+    /// would then skip the stop after a demotion, or place the stopped resource without stickiness.
+    fn clears_probe_record(&self, node: &str, entry: &OpHistoryEntry) -> bool {
+        let State::Executing(t) = &self.state else {
+            return false;
+        };
+        let is_probe = entry.op.task == Verb::Monitor && entry.op.interval_ms == 0;
+        let found_running = entry.status == Some(ExecStatus::Done)
+            && [OcfExit::OK, OcfExit::PROMOTED].contains(&entry.rc);
+        is_probe
+            && found_running
+            && t.execution.graph.actions().any(|it| {
+                it.task == Task::ClearFailures
+                    && it.node.as_ref().is_some_and(|n| *n.uuid == *node)
+                    && it.rsc.as_ref().is_some_and(|rsc| rsc.id == entry.op.rsc)
+                    && (t.execution.is_in_flight(it.id) || t.execution.has_ended(it.id))
+            })
+    }
+
     /// Handles a removed history entry. Removing the entry is how the cancellation of a recurring
     /// action is confirmed.
     fn on_op_removed(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
@@ -84,8 +104,8 @@ impl CoordinatorMachine {
             }
         }
         // Any other removal, including a cleanup, aborts the transition, unless an action of this
-        // graph takes the node down.
-        if !self.takes_node_down(node) {
+        // graph has caused it and the graph remains valid.
+        if !self.takes_node_down(node) && !self.clears_probe_record(node, entry) {
             let name = self.name_of_uuid(node);
             self.abort(Abort::restart("Resource operation removal"), &name, effects);
         }

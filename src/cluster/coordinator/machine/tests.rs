@@ -364,6 +364,32 @@ fn clearing_a_monitor_failure_deletes_the_entry_of_that_monitor() {
     assert!(!has_entry(&w));
 }
 
+/// A plan made between the stop and the start would place the resource without its stickiness.
+#[test]
+fn restart_continues_after_it_has_cleared_the_record_of_a_probe() {
+    let mut w = World::new(&[]);
+    w.lead();
+    let mut probe = run(1, "monitor", 1, &[]);
+    let mut clear = probe.clone();
+    (clear.action.kind, clear.action.task) = (ActionKind::Cluster, Task::ClearFailures);
+    let expected = ("CRM_meta_op_target_rc".into(), "7".into());
+    probe.action.attributes.push(expected);
+    w.plan(vec![probe]);
+    let probe = w.commands.remove(0);
+    w.result(&probe, 0);
+    let has_record = |w: &World| w.cib.root().find_id("vip_last_failure_0").is_some();
+    assert!(has_record(&w));
+    w.plan(vec![
+        clear,
+        run(2, "stop", 1, &[]),
+        run(3, "start", 1, &[2]),
+    ]);
+    assert!(!has_record(&w));
+    let stop = w.commands.remove(0);
+    w.result(&stop, 0);
+    assert_eq!(w.commands.len(), 1, "the start follows");
+}
+
 #[test]
 fn node_action_limit_bounds_concurrency() {
     let mut w = World::new(&[("node-action-limit", "1")]);
