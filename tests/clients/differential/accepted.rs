@@ -430,6 +430,23 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
+        topic: "Cleanup in maintenance mode",
+        names: &[],
+        applies: |it, context| {
+            let (id, host) = it.key.subject.split_once(" on ").unwrap_or_default();
+            let had_failed = context.before.into_iter().flat_map(Facts::keys).any(|key| {
+                key.subject.starts_with(host) && key.name.starts_with(&format!("fail-count-{id}#"))
+            });
+            let (theirs, ours) = it.values();
+            context.is_cleanup()
+                && context.had_property("maintenance-mode", "true")
+                && it.key.kind == Kind::Calls
+                && had_failed
+                && theirs.is_none()
+                && words(ours).iter().all(|call| call.starts_with("probe"))
+        },
+    },
+    Accepted {
         topic: "Attributes of an absent node",
         names: &[],
         applies: |it, context| {
