@@ -36,6 +36,7 @@ mod moves;
 mod ownership_check;
 mod release;
 mod results;
+mod shutdown;
 mod startup;
 
 use backoff::{PlanReason, RepeatTracker, SHUTDOWN_RETRY_MS};
@@ -581,6 +582,10 @@ impl CoordinatorMachine {
         let deadline =
             |action: &Action| now.plus(dispatch::result_timeout_ms(action, cluster_delay, fencing));
         let (mut awaits_probe, mut unprobed) = (None, None);
+        let mut unprobed_nodes = match t.has_shutdown && !limits.exempts_stops {
+            true => shutdown::UnprobedNodes::find(&t.execution),
+            false => shutdown::UnprobedNodes::default(),
+        };
         loop {
             let State::Executing(t) = &mut self.state else {
                 return;
@@ -599,9 +604,11 @@ impl CoordinatorMachine {
             }
             let holds_stops = may_hold_stops
                 && *awaits_probe.get_or_insert_with(|| check.awaits_probe_of_owner(&t.execution));
+            unprobed_nodes.release_if_stalled(&t.execution);
             let blocked = |action: &Action| {
                 holds_stops && (is_stop_or_demote(action) || action.task == Task::Shutdown)
                     || unprobed.as_ref().is_some_and(|it| it.holds(action))
+                    || unprobed_nodes.holds(action)
                     || awaits_node(action)
                     || !check.blockers(action).is_empty()
             };

@@ -463,9 +463,28 @@ fn command_in_flight_is_awaited_when_the_majority_returns_in_the_same_term() {
 }
 
 #[test]
-fn shutdown_waits_for_the_probe_of_an_owned_resource() {
-    for (rc, may_leave) in [(0, false), (7, true)] {
+fn shutdown_does_not_wait_for_a_probe_that_follows_it_or_runs_elsewhere() {
+    for probe in [run(1, "monitor", 2, &[2]), run(1, "monitor", 3, &[])] {
+        let mut w = World::new(&[]);
+        w.lead();
+        w.plan(vec![
+            probe,
+            synapse(2, ActionKind::Cluster, "do_shutdown", 2, &[]),
+        ]);
+        assert_eq!(w.node_requests, [(H2, NodeLevelAction::Shutdown)]);
+    }
+}
+
+#[test]
+fn shutdown_waits_for_the_probes_of_its_node() {
+    for (rc, may_leave, checks_ownership) in [
+        (0, false, true),
+        (7, true, true),
+        (0, false, false),
+        (7, true, false),
+    ] {
         let mut w = owned("false", STOPS);
+        w.machine.checks_ownership = checks_ownership;
         let mut probe = run(1, "monitor", 2, &[]);
         let expected = ("CRM_meta_op_target_rc".into(), "7".into());
         probe.action.attributes.push(expected);
