@@ -261,12 +261,22 @@ impl World {
         }
     }
 
-    /// Whether the CIB of node `n` has a remote node's connection on a lost member. Every plan then
-    /// fences both, even if the remote node has just been fenced.
+    /// Whether the CIB of node `n` has a remote node's connection on a member that is lost or must
+    /// be fenced for a failure. Every plan then fences both, even if the remote node has just been
+    /// fenced.
     fn is_connection_host_unfenced(&self, n: usize, remote: &NodeName) -> bool {
-        let states = self.nodes[n].cib().status().into_iter();
+        let cib = self.nodes[n].cib();
+        let facts = crate::policy::facts::read(cib.root(), &crate::clock::input_at(self.wall_s()));
+        let is_unclean = |name: &str| {
+            facts
+                .node_by_name(name)
+                .is_some_and(|it| facts.nodes[it].unclean)
+        };
+        let states = cib.status().into_iter();
         let states = states.flat_map(|status| status.children_named("node_state"));
-        let mut lost = states.filter(|state| !NodeState::read(state).is_active());
+        let mut lost = states.filter(|state| {
+            !NodeState::read(state).is_active() || state.get("uname").is_some_and(is_unclean)
+        });
         lost.any(|state| {
             let mut history = state.descendants().filter(|it| it.is("lrm_resource"));
             history.any(|it| it.id() == Some(remote.as_str()))
