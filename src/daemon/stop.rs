@@ -24,6 +24,7 @@ use crate::cib::status::attribute;
 use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
 use crate::cib::{self, Cib};
 use crate::clock::{Mono, wall_s};
+use crate::coordinator::ownership;
 use crate::policy::facts;
 use crate::raft::Raft;
 use crate::terms::{NodeId, NodeName};
@@ -237,6 +238,18 @@ impl ShutdownProgress {
         }
     }
 
+    /// Adds the resources that the ownership record shows on this node. A restarted daemon knows of
+    /// none before its probes, and must not report a clean shutdown meanwhile. Without the cluster,
+    /// the record cannot follow the local stops and is ignored.
+    pub(super) fn add_owned(&self, active: &mut Vec<String>, cib: &Cib, me: NodeId) {
+        if !self.stops_locally {
+            let me = me.to_string();
+            active.extend(ownership::owners_on(cib, &me).map(|it| it.resource().to_owned()));
+            active.sort_unstable();
+            active.dedup();
+        }
+    }
+
     /// Describes what the shutdown is waiting for.
     fn wait_reason<'a>(&self, snapshot: &'a ShutdownSnapshot) -> WaitReason<'a> {
         WaitReason {
@@ -328,7 +341,7 @@ impl GracefulShutdown<'_> {
         let mut unmanaged = UnmanagedCache::default();
         let outcome = loop {
             let now = Mono::now();
-            let snapshot = self.snapshot(*released.borrow_and_update(), &mut unmanaged);
+            let snapshot = self.snapshot(&progress, *released.borrow_and_update(), &mut unmanaged);
             match progress.next_step(now, &snapshot) {
                 ShutdownStep::Exit(outcome) => break outcome,
                 ShutdownStep::StopLocally => {
@@ -363,7 +376,9 @@ impl GracefulShutdown<'_> {
                 "shutdown timed out after {} s with resources still active: {}; this node's guard \
                  stops them when its lease expires",
                 Mono::now().since(started_at) / 1000,
-                self.snapshot(false, &mut unmanaged).active.join(", ")
+                self.snapshot(&progress, false, &mut unmanaged)
+                    .active
+                    .join(", ")
             ),
             // If the cluster allowed the exit, the cluster has already marked the node as expected
             // down. A node that exits on its own must mark itself as expected down, or it would be
@@ -397,9 +412,15 @@ impl GracefulShutdown<'_> {
         }
     }
 
-    fn snapshot(&self, may_exit: bool, unmanaged: &mut UnmanagedCache) -> ShutdownSnapshot {
+    fn snapshot(
+        &self,
+        progress: &ShutdownProgress,
+        may_exit: bool,
+        unmanaged: &mut UnmanagedCache,
+    ) -> ShutdownSnapshot {
         let status = self.executor.status();
         let mut active: Vec<String> = status.active.iter().map(ToString::to_string).collect();
+        progress.add_owned(&mut active, &self.raft.local().cib, self.me);
         if !active.is_empty() {
             let names = unmanaged.names(&self.raft.local().cib, self.name);
             active.retain(|rsc| !names.contains(rsc));
@@ -520,6 +541,21 @@ mod tests {
             let cib = Cib::parse(text, &crate::xml::Limits::CIB).expect("well-formed");
             let mut cache = UnmanagedCache::default();
             assert_eq!(cache.names(&cib, &"h1".into()).is_empty(), has_fencing);
+        }
+    }
+
+    #[test]
+    fn owned_resource_is_waited_for_before_its_probe() {
+        let text = "<cib><configuration/><status><ownership>\
+                    <owner id='db@1' resource='db' node-id='1' node='h1'/>\
+                    </ownership></status></cib>";
+        let cib = Cib::parse(text, &crate::xml::Limits::CIB).expect("well-formed");
+        for (me, stops_locally, waits) in [(1, false, true), (2, false, false), (1, true, false)] {
+            let (mut node, mut state) = (progress(stops_locally), snapshot(true, &[], false));
+            node.add_owned(&mut state.active, &cib, NodeId(me));
+            node.next_step(Mono(0), &state);
+            let step = node.next_step(Mono(IDLE_BEFORE_EXIT_MS), &state);
+            assert_eq!(step == ShutdownStep::Wait, waits);
         }
     }
 

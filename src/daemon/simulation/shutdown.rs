@@ -89,6 +89,7 @@ impl World {
             Shutdown::Stopping(progress, unmanaged) => {
                 let active = daemon.executor.active().into_iter();
                 let mut active: Vec<String> = active.map(|it| it.to_string()).collect();
+                progress.add_owned(&mut active, cib, node.id);
                 crate::clock::simulated(mono, wall_s, || {
                     let unmanaged = unmanaged.names(cib, &node.name);
                     active.retain(|rsc| !unmanaged.contains(rsc));
