@@ -19,6 +19,8 @@ pub(super) struct Context<'a> {
     pub(super) facts: &'a [Facts; 2],
     /// The facts of Systole after the previous step.
     pub(super) before: Option<&'a Facts>,
+    /// The facts of both stacks after each earlier step.
+    pub(super) earlier: &'a [[Facts; 2]],
 }
 
 impl Context<'_> {
@@ -521,6 +523,33 @@ const ACCEPTED: &[Accepted] = &[
                     }
                     _ => false,
                 }
+        },
+    },
+    Accepted {
+        topic: "Restart after a probe",
+        names: &[],
+        applies: |it, context| {
+            let Event::Command { line, .. } = &context.step.event else {
+                return false;
+            };
+            let is_changed = |key: &Key| primitives_in(&key.subject) == primitives_in(line);
+            let is_interrupted = |key: &Key| {
+                let has =
+                    |facts: &Facts, call| words(facts.get(key).map(String::as_str)).contains(&call);
+                let [theirs, ours] = context.facts;
+                (context.earlier.iter()).any(|[it, _]| has(it, "probe") || has(it, "probe=8"))
+                    && has(ours, "stop")
+                    && has(ours, "start")
+                    && has(theirs, "stop")
+                    && !has(theirs, "start")
+            };
+            let mut calls = context.facts[1]
+                .keys()
+                .filter(|key| key.kind == Kind::Calls);
+            line.contains("--set-parameter value")
+                && matches!(it.key.kind, Kind::Calls | Kind::Service | Kind::Monitors)
+                && is_changed(&it.key)
+                && calls.any(|key| is_changed(key) && is_interrupted(key))
         },
     },
     Accepted {

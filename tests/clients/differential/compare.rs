@@ -125,9 +125,8 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
     };
     let mut run = Run::default();
     for (number, step) in std::iter::once(&load).chain(&sequence.steps).enumerate() {
-        let before = run.facts.last().map(|[_, systole]| systole);
         let mut responses = request_both(&mut sides, &Request::Step(step.clone()))?;
-        let mut verdict = Verdict::new(number, step, &responses, before);
+        let mut verdict = Verdict::new(number, step, &responses, &run.facts);
         if verdict.facts[0][&Key::new(Kind::Rest, "")] != "true" {
             let key = Key::new(Kind::Rest, "");
             run.notes += &format!("step {number}: Pacemaker does not come to rest\n");
@@ -145,7 +144,7 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
         }
         if !verdict.unexplained.is_empty() && verdict.is_at_rest() {
             responses = request_both(&mut sides, &Request::Recheck)?;
-            verdict = Verdict::new(number, step, &responses, before);
+            verdict = Verdict::new(number, step, &responses, &run.facts);
         }
         if verdict
             .unexplained
@@ -202,7 +201,7 @@ struct Verdict {
 }
 
 impl Verdict {
-    fn new(number: usize, step: &Step, responses: &[Response; 2], before: Option<&Facts>) -> Self {
+    fn new(number: usize, step: &Step, responses: &[Response; 2], earlier: &[[Facts; 2]]) -> Self {
         let facts = (responses.each_ref()).map(|it| it.facts.iter().cloned().collect::<Facts>());
         let mut verdict = Self {
             facts,
@@ -235,7 +234,8 @@ impl Verdict {
             let context = accepted::Context {
                 step,
                 facts: &verdict.facts,
-                before,
+                before: earlier.last().map(|[_, systole]| systole),
+                earlier,
             };
             match accepted::find(&difference, &context) {
                 Some(Accepted { topic, .. }) => {
