@@ -20,16 +20,18 @@ use super::result_writer;
 use super::shared::{RouterRequest, SharedState};
 use crate::alerts;
 use crate::attributes;
+use crate::cib::Cib;
 use crate::cib::config::options;
 use crate::clock::{self, Mono, wall_s};
 use crate::coordinator;
 use crate::executor;
 use crate::fencer;
 use crate::node::{self, Event, Member};
+use crate::policy;
 use crate::presence::{self, PeerState};
 use crate::raft::{Change, ChangeStream, Level, Raft, TwoNodeRequest};
 use crate::rpc::Peers;
-use crate::terms::{NodeId, NodeName, Term};
+use crate::terms::{NodeId, NodeName, Term, Verb};
 
 /// The state of the main loop.
 pub(super) struct Router {
@@ -100,6 +102,14 @@ pub(super) struct GuardUpgrade {
     /// operations other than recurring monitors.
     idle_since: Option<Mono>,
     is_done: bool,
+}
+
+/// Whether the policy engine would probe a resource on this node.
+fn awaits_probes(cib: &Cib, node: &NodeName) -> bool {
+    let graph = policy::schedule(cib.root(), &clock::input_at(wall_s())).graph;
+    let mut probes =
+        (graph.actions()).filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
+    probes.any(|probe| probe.node.as_ref().is_some_and(|it| it.name == *node))
 }
 
 /// How long a node must have been idle before its guard is replaced.
@@ -381,9 +391,14 @@ impl Router {
         if is_busy || !node::convert::has_joined(self.node.cib(), self.me, incarnation) {
             upgrade.idle_since = None;
         } else if now.since(*upgrade.idle_since.get_or_insert(now)) >= GUARD_UPGRADE_IDLE_MS {
-            upgrade.is_done = true;
-            let mut guard_client = self.guard_client.lock().expect("lock is not poisoned");
-            if guard_client.is_outdated() {
+            let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
+            let is_outdated = guard_client().is_outdated();
+            // A guard without a journal is the only record of what runs here until the probes end,
+            // and they may be queued behind a slow action on another node.
+            upgrade.is_done = !(is_outdated && awaits_probes(self.node.cib(), &self.name));
+            upgrade.idle_since = None;
+            if is_outdated && upgrade.is_done {
+                let mut guard_client = guard_client();
                 tracing::info!("replacing the guard, which runs an earlier binary");
                 self.new_guard_at = now;
                 (self.new_guard)();
