@@ -424,6 +424,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
             executor: &executor,
             presence: &presence,
             shutdown_handle: &shutdown_handle,
+            guard_client: &guard_client,
+            journaled: guard_dir.as_deref().and_then(Journal::resources),
             timeout: timing.leave,
         };
         outcome = shutdown.run().await;
@@ -435,7 +437,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     {
         tracing::info!(error = %e, "no other node took over leadership: {e}");
     }
-    if executor.status().active.is_empty() {
+    if outcome == stop::ShutdownOutcome::Clean && executor.status().active.is_empty() {
         raft.leave().await;
     }
     raft.shutdown().await;

@@ -6,7 +6,9 @@
 //! timeout. While the node waits, it logs the reason and reports it in its status.
 
 mod tool;
+mod unprobed;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -17,6 +19,7 @@ use tokio::sync::{mpsc, watch};
 pub use tool::StopArgs;
 pub use tool::stop;
 pub(super) use tool::{DEFAULT_TIMEOUT, stop_daemon};
+pub(super) use unprobed::find_unprobed;
 
 use super::shared::{RouterRequest, SharedState};
 use crate::cib::config::options;
@@ -25,9 +28,10 @@ use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
 use crate::cib::{self, Cib};
 use crate::clock::{Mono, wall_s};
 use crate::coordinator::ownership;
+use crate::guard::GuardClient;
 use crate::policy::facts;
 use crate::raft::Raft;
-use crate::terms::{NodeId, NodeName};
+use crate::terms::{NodeId, NodeName, RscId};
 use crate::xml::Element;
 use crate::{executor, presence};
 
@@ -51,6 +55,9 @@ const IDLE_BEFORE_EXIT_MS: u64 = 10_000;
 /// How long a node must be idle before it exits, if a resource that should stop is still active.
 /// During this time, the node periodically retries the stop.
 const STUCK_IDLE_MS: u64 = 60_000;
+
+/// How long after the approval of its shutdown a node waits for a missing probe to begin.
+const MISSING_PROBE_LIMIT_MS: u64 = 60_000;
 
 /// Interval between identical log lines.
 const LOG_REPEAT_MS: u64 = 30_000;
@@ -140,6 +147,8 @@ pub(super) struct ShutdownSnapshot {
     pub(super) is_request_missing: bool,
     /// Resources that are active here and should be stopped.
     pub(super) active: Vec<String>,
+    /// Resources that ran here and should be stopped, but await a probe.
+    pub(super) unprobed: Vec<String>,
     /// Operations in progress.
     pub(super) running: Vec<String>,
     /// Whether an operation is running or queued.
@@ -155,6 +164,8 @@ pub(super) enum ShutdownStep {
     StopLocally,
     /// Write the shutdown request again.
     RepeatRequest,
+    /// The approval may rest on missing probe results: wait for the next one.
+    DiscardApproval,
     /// Exit.
     Exit(ShutdownOutcome),
 }
@@ -171,6 +182,9 @@ pub(super) struct ShutdownProgress {
     /// The time since which the node has been idle, and the resources that have been active since
     /// then.
     idle: Option<(Mono, Vec<String>)>,
+    /// The resources that have been unprobed at any time since the last approval.
+    unprobed: BTreeSet<String>,
+    first_approval_at: Option<Mono>,
 }
 
 impl ShutdownProgress {
@@ -182,16 +196,32 @@ impl ShutdownProgress {
             no_lease_since: None,
             request_missing_since: None,
             idle: None,
+            unprobed: BTreeSet::new(),
+            first_approval_at: None,
+        }
+    }
+
+    fn on_approval(&mut self, now: Mono, snapshot: &ShutdownSnapshot) -> ShutdownStep {
+        // The approval may have crossed the result of a probe.
+        let unprobed = std::mem::take(&mut self.unprobed);
+        let is_outdated = snapshot.active.iter().any(|rsc| unprobed.contains(rsc));
+        let waited_ms = now.since(*self.first_approval_at.get_or_insert(now));
+        let is_overdue = now >= self.until || !snapshot.busy && waited_ms >= MISSING_PROBE_LIMIT_MS;
+        match snapshot.unprobed.is_empty() {
+            true if !is_outdated => ShutdownStep::Exit(ShutdownOutcome::Clean),
+            false if is_overdue => ShutdownStep::Exit(ShutdownOutcome::Incomplete),
+            _ => ShutdownStep::DiscardApproval,
         }
     }
 
     pub(super) fn next_step(&mut self, now: Mono, snapshot: &ShutdownSnapshot) -> ShutdownStep {
-        let outcome = match snapshot.active.is_empty() {
+        let outcome = match snapshot.active.is_empty() && snapshot.unprobed.is_empty() {
             true => ShutdownOutcome::Clean,
             false => ShutdownOutcome::Incomplete,
         };
+        self.unprobed.extend(snapshot.unprobed.iter().cloned());
         if snapshot.may_exit {
-            return ShutdownStep::Exit(ShutdownOutcome::Clean);
+            return self.on_approval(now, snapshot);
         }
         if now >= self.until {
             return ShutdownStep::Exit(outcome);
@@ -267,8 +297,14 @@ struct WaitReason<'a> {
 impl fmt::Display for WaitReason<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ShutdownSnapshot {
-            active, running, ..
+            active,
+            unprobed,
+            running,
+            ..
         } = self.snapshot;
+        if !unprobed.is_empty() {
+            return write!(f, "may still be active here: {}", unprobed.join(", "));
+        }
         if !active.is_empty() {
             write!(f, "still active here: {}", active.join(", "))?;
         } else if self.stops_locally {
@@ -297,6 +333,9 @@ pub(super) struct GracefulShutdown<'a> {
     pub(super) executor: &'a executor::driver::Handle,
     pub(super) presence: &'a presence::Handle,
     pub(super) shutdown_handle: &'a ShutdownHandle,
+    pub(super) guard_client: &'a Mutex<GuardClient>,
+    /// The resources in the guard's journal, if it has one.
+    pub(super) journaled: Option<BTreeSet<RscId>>,
     /// Shutdown timeout, unless `shutdown-escalation` is set.
     pub(super) timeout: Duration,
 }
@@ -319,6 +358,7 @@ impl GracefulShutdown<'_> {
             // An earlier permission was for another request; resources may have started since.
             self.shared.leave.send_replace(false);
         }
+        let unprobed = self.unprobed(&self.executor.status().active);
         let is_recorded = is_cluster_stop || self.write(request()).await;
         if is_recorded {
             tracing::info!(
@@ -336,12 +376,14 @@ impl GracefulShutdown<'_> {
             .filter(|ms| *ms > 0)
             .map_or(self.timeout, Duration::from_millis);
         let mut progress = ShutdownProgress::new(started_at, timeout, !is_recorded);
+        progress.unprobed.extend(unprobed);
         let mut released = self.shared.leave.subscribe();
         let mut last_logged: Option<(Mono, String)> = None;
         let mut unmanaged = UnmanagedCache::default();
         let outcome = loop {
             let now = Mono::now();
-            let snapshot = self.snapshot(&progress, *released.borrow_and_update(), &mut unmanaged);
+            let may_exit = *released.borrow_and_update();
+            let snapshot = self.snapshot(&progress, may_exit, &mut unmanaged);
             match progress.next_step(now, &snapshot) {
                 ShutdownStep::Exit(outcome) => break outcome,
                 ShutdownStep::StopLocally => {
@@ -354,6 +396,9 @@ impl GracefulShutdown<'_> {
                 ShutdownStep::RepeatRequest => {
                     // After a failed write, this step follows again.
                     self.write(request()).await;
+                }
+                ShutdownStep::DiscardApproval => {
+                    self.shared.leave.send_replace(false);
                 }
                 ShutdownStep::Wait => {}
             }
@@ -372,14 +417,16 @@ impl GracefulShutdown<'_> {
             let _ = tokio::time::timeout(POLL_INTERVAL, released.changed()).await;
         };
         match outcome {
-            ShutdownOutcome::Incomplete => tracing::error!(
-                "shutdown timed out after {} s with resources still active: {}; this node's guard \
-                 stops them when its lease expires",
-                Mono::now().since(started_at) / 1000,
-                self.snapshot(&progress, false, &mut unmanaged)
-                    .active
-                    .join(", ")
-            ),
+            ShutdownOutcome::Incomplete => {
+                let snapshot = self.snapshot(&progress, false, &mut unmanaged);
+                let left = BTreeSet::from_iter([snapshot.active, snapshot.unprobed].concat());
+                tracing::error!(
+                    "shutdown timed out after {} s with resources still active: {}; this node's \
+                     guard stops them when its lease expires",
+                    Mono::now().since(started_at) / 1000,
+                    Vec::from_iter(left).join(", ")
+                );
+            }
             // If the cluster allowed the exit, the cluster has already marked the node as expected
             // down. A node that exits on its own must mark itself as expected down, or it would be
             // fenced.
@@ -412,6 +459,19 @@ impl GracefulShutdown<'_> {
         }
     }
 
+    fn unprobed(&self, active: &[RscId]) -> Vec<String> {
+        let local = self.raft.local();
+        let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
+        let mut guarded = match &self.journaled {
+            Some(journaled) => journaled.clone(),
+            // The guard of an earlier release has no journal, and is replaced after the probes.
+            None if guard_client().is_outdated() => unprobed::managed_on(&local.cib, self.name),
+            None => BTreeSet::new(),
+        };
+        guard_client().apply_registrations(&mut guarded);
+        find_unprobed(guarded, active, &local.cib, self.name)
+    }
+
     fn snapshot(
         &self,
         progress: &ShutdownProgress,
@@ -430,6 +490,7 @@ impl GracefulShutdown<'_> {
             held: self.shared.held.load(Ordering::Acquire),
             is_request_missing: !has_shutdown_request(&self.raft.local().cib, self.me),
             active,
+            unprobed: self.unprobed(&status.active),
             running: status.running.iter().map(ToString::to_string).collect(),
             busy: status.busy,
         }
@@ -476,193 +537,4 @@ impl UnmanagedCache {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn snapshot(held: bool, active: &[&str], busy: bool) -> ShutdownSnapshot {
-        ShutdownSnapshot {
-            held,
-            active: active.iter().map(ToString::to_string).collect(),
-            busy,
-            ..ShutdownSnapshot::default()
-        }
-    }
-
-    fn progress(stops_locally: bool) -> ShutdownProgress {
-        ShutdownProgress::new(Mono(0), Duration::from_secs(1200), stops_locally)
-    }
-
-    #[test]
-    fn clone_instance_in_maintenance_is_not_waited_for() {
-        let state = |n: u8| {
-            format!(
-                "<node_state id='{n}' uname='h{n}' in_ccm='true' crmd='online' join='member' \
-                 expected='member'><lrm id='{n}'><lrm_resources><lrm_resource id='web' \
-                 class='ocf' provider='systole' type='Dummy'><lrm_rsc_op id='web_last_0' \
-                 operation='start' call-id='1' rc-code='0' op-status='0' interval='0' \
-                 transition-key='1:1:0:x' transition-magic='0:0;1:1:0:x'/></lrm_resource>\
-                 </lrm_resources></lrm></node_state>"
-            )
-        };
-        let text = format!(
-            "<cib have-quorum='1'><configuration><crm_config/><nodes><node id='1' uname='h1'>\
-             <instance_attributes id='a'><nvpair id='m' name='maintenance' value='true'/>\
-             </instance_attributes></node><node id='2' uname='h2'/></nodes><resources>\
-             <clone id='webs'><primitive id='web' class='ocf' provider='systole' type='Dummy'/>\
-             </clone></resources><constraints/></configuration><status>{}{}</status></cib>",
-            state(1),
-            state(2)
-        );
-        let cib = Cib::parse(text, &crate::xml::Limits::CIB).expect("well-formed");
-        for (node, is_unmanaged) in [("h1", true), ("h2", false)] {
-            let mut cache = UnmanagedCache::default();
-            let names = cache.names(&cib, &node.into());
-            assert_eq!(names.iter().any(|it| it == "web"), is_unmanaged, "{node}");
-        }
-    }
-
-    #[test]
-    fn blocked_resource_is_waited_for_if_leaving_it_causes_fencing() {
-        for has_fencing in [true, false] {
-            let text = format!(
-                "<cib have-quorum='1'><configuration><crm_config><cluster_property_set id='o'>\
-                 <nvpair id='f' name='stonith-enabled' value='{has_fencing}'/>\
-                 </cluster_property_set></crm_config><nodes><node id='1' uname='h1'/></nodes>\
-                 <resources><primitive id='db' class='ocf' provider='systole' type='Dummy'>\
-                 <operations><op id='m' name='monitor' interval='1s' on-fail='block'/></operations>\
-                 </primitive></resources><constraints/></configuration><status><node_state id='1' \
-                 uname='h1' in_ccm='true' crmd='online' join='member' expected='member'>\
-                 <lrm id='1'><lrm_resources><lrm_resource id='db' class='ocf' provider='systole' \
-                 type='Dummy'><lrm_rsc_op id='db_last_failure_0' operation='monitor' call-id='1' \
-                 operation_key='db_monitor_1000' rc-code='1' op-status='0' interval='1000' \
-                 transition-key='1:1:0:x'/></lrm_resource></lrm_resources></lrm></node_state>\
-                 </status></cib>"
-            );
-            let cib = Cib::parse(text, &crate::xml::Limits::CIB).expect("well-formed");
-            let mut cache = UnmanagedCache::default();
-            assert_eq!(cache.names(&cib, &"h1".into()).is_empty(), has_fencing);
-        }
-    }
-
-    #[test]
-    fn owned_resource_is_waited_for_before_its_probe() {
-        let text = "<cib><configuration/><status><ownership>\
-                    <owner id='db@1' resource='db' node-id='1' node='h1'/>\
-                    </ownership></status></cib>";
-        let cib = Cib::parse(text, &crate::xml::Limits::CIB).expect("well-formed");
-        for (me, stops_locally, waits) in [(1, false, true), (2, false, false), (1, true, false)] {
-            let (mut node, mut state) = (progress(stops_locally), snapshot(true, &[], false));
-            node.add_owned(&mut state.active, &cib, NodeId(me));
-            node.next_step(Mono(0), &state);
-            let step = node.next_step(Mono(IDLE_BEFORE_EXIT_MS), &state);
-            assert_eq!(step == ShutdownStep::Wait, waits);
-        }
-    }
-
-    #[test]
-    fn request_that_disappears_from_the_cib_is_repeated() {
-        let mut node = progress(false);
-        let mut step = |ms, is_request_missing| {
-            let state = ShutdownSnapshot {
-                is_request_missing,
-                ..snapshot(true, &["vip"], true)
-            };
-            node.next_step(Mono(ms), &state)
-        };
-        // The local CIB may lag behind the write.
-        assert_eq!(step(0, true), ShutdownStep::Wait);
-        assert_eq!(step(100, false), ShutdownStep::Wait);
-        assert_eq!(step(5_000, true), ShutdownStep::Wait);
-        assert_eq!(step(7_000, true), ShutdownStep::RepeatRequest);
-        assert_eq!(step(7_200, true), ShutdownStep::Wait);
-    }
-
-    #[test]
-    fn reachable_node_waits_for_the_cluster_or_the_timeout() {
-        let mut node = progress(false);
-        let runs = snapshot(true, &["vip"], false);
-        for now_s in 0..1200 {
-            assert_eq!(
-                node.next_step(Mono(now_s * 1000), &runs),
-                ShutdownStep::Wait
-            );
-        }
-        let released = ShutdownSnapshot {
-            may_exit: true,
-            ..snapshot(true, &["vip"], false)
-        };
-        assert_eq!(
-            node.next_step(Mono(1_199_900), &released),
-            ShutdownStep::Exit(ShutdownOutcome::Clean)
-        );
-        assert_eq!(
-            node.next_step(Mono(1_200_000), &runs),
-            ShutdownStep::Exit(ShutdownOutcome::Incomplete)
-        );
-    }
-
-    #[test]
-    fn an_idle_node_does_not_wait_for_a_cluster_that_is_busy_elsewhere() {
-        let mut node = progress(false);
-        let idle = snapshot(true, &[], false);
-        assert_eq!(
-            node.next_step(Mono(0), &snapshot(true, &[], true)),
-            ShutdownStep::Wait
-        );
-        assert_eq!(node.next_step(Mono(1_000), &idle), ShutdownStep::Wait);
-        assert_eq!(node.next_step(Mono(10_900), &idle), ShutdownStep::Wait);
-        assert_eq!(
-            node.next_step(Mono(11_000), &idle),
-            ShutdownStep::Exit(ShutdownOutcome::Clean)
-        );
-    }
-
-    #[test]
-    fn unreachable_node_stops_its_resources_itself() {
-        let mut node = progress(false);
-        let isolated = snapshot(false, &["vip"], false);
-        assert_eq!(node.next_step(Mono(0), &isolated), ShutdownStep::Wait);
-        assert_eq!(
-            node.next_step(Mono(4_000), &snapshot(true, &["vip"], false)),
-            ShutdownStep::Wait
-        );
-        assert_eq!(
-            node.next_step(Mono(5_000), &isolated),
-            ShutdownStep::Wait,
-            "a brief gap between leases is tolerated"
-        );
-        assert_eq!(
-            node.next_step(Mono(10_000), &isolated),
-            ShutdownStep::StopLocally
-        );
-        assert_eq!(
-            node.next_step(Mono(10_200), &snapshot(false, &["vip"], true)),
-            ShutdownStep::Wait
-        );
-        assert_eq!(
-            node.next_step(Mono(12_000), &snapshot(false, &[], false)),
-            ShutdownStep::Wait
-        );
-        assert_eq!(
-            node.next_step(Mono(22_000), &snapshot(false, &[], false)),
-            ShutdownStep::Exit(ShutdownOutcome::Clean)
-        );
-    }
-
-    // rules/cluster §12.2
-    #[test]
-    fn resource_that_does_not_stop_is_left_to_the_guard() {
-        let mut node = progress(true);
-        let stuck = snapshot(false, &["db"], false);
-        assert_eq!(node.next_step(Mono(0), &stuck), ShutdownStep::Wait);
-        assert_eq!(
-            node.wait_reason(&stuck).to_string(),
-            "still active here: db"
-        );
-        assert_eq!(node.next_step(Mono(59_000), &stuck), ShutdownStep::Wait);
-        assert_eq!(
-            node.next_step(Mono(60_000), &stuck),
-            ShutdownStep::Exit(ShutdownOutcome::Incomplete)
-        );
-    }
-}
+mod tests;

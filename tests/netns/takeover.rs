@@ -43,11 +43,15 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "takeover::an_upgrade_from_e8396a7_causes_no_resource_action",
         || upgrade_causes_no_resource_action("e8396a7"),
     ),
+    (
+        "takeover::shutdown_before_probes_with_a_released_coordinator",
+        shutdown_before_probes_with_a_released_coordinator,
+    ),
 ];
 
 /// An agent that logs its actions. With the parameter `ticks`, it also runs a process that logs its
 /// node name, and the stop action takes 6 s. Like `ping` and database agents, it sets its node
-/// attribute in every monitor.
+/// attribute in every monitor. Monitors of a running resource take 3 s while `LOG.slow` exists.
 const AGENT: &str = r#"#!/bin/sh
 state="$HA_RSCTMP/logged-$OCF_RESOURCE_INSTANCE"
 node="$OCF_RESKEY_CRM_meta_on_node"
@@ -61,6 +65,7 @@ meta-data)
     exit 0 ;;
 monitor)
     [ -e "$state" ] || exit 7
+    [ ! -e "$OCF_RESKEY_log.slow" ] || sleep 3
     publish
     grep -q promoted "$state" && exit 8
     exit 0 ;;
@@ -161,14 +166,18 @@ impl<'a> Logged<'a> {
             .unwrap();
     }
 
+    fn end_daemon(&self, host: &str, signal: Signal) {
+        let daemon = self.cluster.daemon(host).unwrap();
+        self.cluster.signal_daemon(host, signal).unwrap();
+        self.lab
+            .wait_for_exit(&daemon, Duration::from_secs(90))
+            .unwrap();
+    }
+
     /// Restarts each daemon as `systemctl reload` does.
     fn restart_all(&self, signal: Signal) {
         for host in self.lab.names() {
-            let daemon = self.cluster.daemon(&host).unwrap();
-            self.cluster.signal_daemon(&host, signal).unwrap();
-            self.lab
-                .wait_for_exit(&daemon, Duration::from_secs(30))
-                .unwrap();
+            self.end_daemon(&host, signal);
             self.cluster.start_daemon(&host).unwrap();
             self.cluster.await_all_online(60_000).unwrap();
             self.settle();
@@ -213,6 +222,10 @@ fn a_helper_in_the_cgroup_does_not_shorten_the_stop_budget() {
 fn cut_off_and_expect_no_overlap(it: &Logged<'_>) {
     it.cluster.await_level(30_000).unwrap();
     it.lab.cut("host2").unwrap();
+    expect_takeover_without_overlap(it);
+}
+
+fn expect_takeover_without_overlap(it: &Logged<'_>) {
     let moved = || it.read("ticks").lines().any(|host| host != "host2");
     it.cluster.wait("the takeover", 60_000, moved).unwrap();
     sleep(Duration::from_secs(6));
@@ -262,6 +275,36 @@ fn upgrade_causes_no_resource_action(commit: &str) {
         .unwrap();
     it.settle();
     assert_eq!(it.read("actions"), before);
+}
+
+/// The released coordinator approves a shutdown without waiting for the probes in the same plan.
+fn shutdown_before_probes_with_a_released_coordinator() {
+    let Some(release) = released().into_iter().find(|it| it.ends_with("e8396a7")) else {
+        return crate::skip("the release e8396a7 is missing");
+    };
+    let lab = lab_of(3, false);
+    let old = lab.dir().join("program/released");
+    unpack_program(&release, &old);
+    becomes(&lab, "systole", &old);
+    becomes(&lab, "crm", &old);
+    let it = Logged::start(&lab, &[NO_FENCING, SLOW], &["start slow host2"]);
+    // The next plan waits for this stop, so it has both the probes and the shutdown.
+    let busy = format!(
+        "primitive busy ocf:systole:logged params log={} ticks=/dev/null\n\
+         location busy-at busy 100: host3\n",
+        it.file("actions").display()
+    );
+    it.cluster.load(&busy).unwrap();
+    it.settle();
+    (it.cluster.crm("host1", &["resource", "stop", "busy"])).unwrap();
+    becomes(&lab, "systole", &lab.program());
+    it.end_daemon("host2", Signal::USR2);
+    std::fs::write(it.file("actions.slow"), "").unwrap();
+    it.cluster.start_daemon("host2").unwrap();
+    it.cluster.await_all_online(60_000).unwrap();
+    sleep(Duration::from_secs(1));
+    it.end_daemon("host2", Signal::TERM);
+    expect_takeover_without_overlap(&it);
 }
 
 /// A node that is cut off counts as online until the loss timeout.

@@ -132,6 +132,16 @@ impl GuardClient {
                 .all(|message| self.send_message(message).is_ok())
     }
 
+    /// Adds the resources that this daemon has registered, and removes those it has unregistered.
+    pub(crate) fn apply_registrations(&self, guarded: &mut BTreeSet<RscId>) {
+        for (rsc, stop) in &self.resources {
+            match stop {
+                Some(_) => guarded.insert(rsc.clone()),
+                None => guarded.remove(rsc),
+            };
+        }
+    }
+
     /// Sends the steps that differ from the previous stop plan. On a new connection, sends all
     /// steps.
     pub(crate) fn send_stop_plan(&mut self, plan: Arc<StopPlan>) {

@@ -9,6 +9,7 @@
 //! addresses; its expiry time is 0 if there are none. The native address agent also reads this
 //! expiry time.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
@@ -18,6 +19,7 @@ use super::watch::GuardState;
 use super::{GuardMessage, Lease};
 use crate::clock::Mono;
 use crate::runtime;
+use crate::terms::RscId;
 
 /// The journal is compacted when it has `2 * n + REWRITE_SLACK_LINES` lines, where `n` is its line
 /// count after the last compaction.
@@ -65,6 +67,15 @@ impl Journal {
     /// exits cleanly removes its journal.
     pub(crate) fn exists(dir: &Path) -> bool {
         Self::read(dir).is_some()
+    }
+
+    /// Returns the resources that may be running, or `None` if there is no journal.
+    pub(crate) fn resources(dir: &Path) -> Option<BTreeSet<RscId>> {
+        let mut state = GuardState::default();
+        for message in Self::read(dir)?.lines().flat_map(serde_json::from_str) {
+            state.handle_message(Mono(0), message);
+        }
+        Some(state.resources())
     }
 
     fn read(dir: &Path) -> Option<String> {

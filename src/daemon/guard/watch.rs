@@ -362,6 +362,11 @@ impl GuardState {
         now < self.lease_until || self.keep || is_idle()
     }
 
+    /// Returns the resources that may be running.
+    pub(crate) fn resources(&self) -> BTreeSet<RscId> {
+        self.may_run.keys().cloned().collect()
+    }
+
     pub(crate) fn stop_step(&self, rsc: &RscId) -> Option<&StopStep> {
         self.plan.get(rsc.base())
     }

@@ -3,7 +3,7 @@
 
 mod state;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(super) use self::state::{Guard, MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
@@ -23,6 +23,13 @@ const KEEPALIVE_INTERVAL_MS: u64 = 1_000;
 const SLOT_POLL_INTERVAL_MS: u64 = 500;
 /// How long the agent of a service that stops at once takes.
 const AGENT_RUN_MS: u64 = 20;
+
+impl Guard {
+    /// Returns the resources that may be running.
+    pub(super) fn resources(&self) -> BTreeSet<RscId> {
+        self.state.iter().flat_map(GuardState::resources).collect()
+    }
+}
 
 impl World {
     /// Connects a starting daemon to its guard, and starts one if necessary. Returns whether a

@@ -14,7 +14,7 @@ use crate::executor;
 use crate::node::Event;
 use crate::stop::{
     ShutdownOutcome, ShutdownProgress, ShutdownSnapshot, ShutdownStep, UnmanagedCache,
-    has_shutdown_request,
+    find_unprobed, has_shutdown_request,
 };
 use crate::terms::Verb;
 
@@ -87,23 +87,27 @@ impl World {
             Shutdown::Requesting(until) if self.now < *until => {}
             Shutdown::Requesting(_) => self.on_shutdown_requested(n, false),
             Shutdown::Stopping(progress, unmanaged) => {
-                let active = daemon.executor.active().into_iter();
-                let mut active: Vec<String> = active.map(|it| it.to_string()).collect();
+                let known = daemon.executor.active();
+                let guarded = node.guard.resources();
+                let mut active: Vec<String> = known.iter().map(ToString::to_string).collect();
                 progress.add_owned(&mut active, cib, node.id);
-                crate::clock::simulated(mono, wall_s, || {
+                let unprobed = crate::clock::simulated(mono, wall_s, || {
                     let unmanaged = unmanaged.names(cib, &node.name);
                     active.retain(|rsc| !unmanaged.contains(rsc));
+                    find_unprobed(guarded, &known, cib, &node.name)
                 });
                 let snapshot = ShutdownSnapshot {
                     may_exit: daemon.may_leave,
                     held: daemon.accepts_commands,
                     is_request_missing: !has_shutdown_request(cib, node.id),
                     active,
+                    unprobed,
                     running: Vec::new(),
                     busy: daemon.executor.busy(),
                 };
                 match progress.next_step(mono, &snapshot) {
                     ShutdownStep::Wait => {}
+                    ShutdownStep::DiscardApproval => daemon.may_leave = false,
                     ShutdownStep::RepeatRequest => self.write_shutdown_request(n),
                     ShutdownStep::StopLocally => self.step_node(n, Event::LeaveAlone),
                     ShutdownStep::Exit(outcome) => {
@@ -132,7 +136,7 @@ impl World {
         self.step_executor(n, executor::Event::Leaving);
         let node = &mut self.nodes[n];
         node.daemon.shutdown = Shutdown::Exiting;
-        let is_idle = node.daemon.executor.active().is_empty();
+        let is_idle = outcome == ShutdownOutcome::Clean && node.daemon.executor.active().is_empty();
         let identity = NodeIdentity::new(node.id, node.name.clone());
         let update = MembershipUpdate {
             expected: Some("down"),
