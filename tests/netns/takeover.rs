@@ -47,6 +47,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "takeover::shutdown_before_probes_with_a_released_coordinator",
         shutdown_before_probes_with_a_released_coordinator,
     ),
+    (
+        "takeover::only_a_refresh_of_its_node_ends_a_shutdown_lock",
+        only_a_refresh_of_its_node_ends_a_shutdown_lock,
+    ),
 ];
 
 /// An agent that logs its actions. With the parameter `ticks`, it also runs a process that logs its
@@ -305,6 +309,21 @@ fn shutdown_before_probes_with_a_released_coordinator() {
     sleep(Duration::from_secs(1));
     it.end_daemon("host2", Signal::TERM);
     expect_takeover_without_overlap(&it);
+}
+
+fn only_a_refresh_of_its_node_ends_a_shutdown_lock() {
+    let lab = lab_of(3, false);
+    let configuration = [NO_FENCING, SLOW, "property shutdown-lock=true\n"];
+    let it = Logged::start(&lab, &configuration, &["start slow host2"]);
+    it.end_daemon("host2", Signal::TERM);
+    it.settle();
+    for (command, starts) in [("resource refresh", 1), ("resource refresh slow host2", 2)] {
+        let args: Vec<&str> = command.split(' ').collect();
+        it.cluster.crm("host1", &args).unwrap();
+        it.settle();
+        let actions = it.read("actions");
+        assert_eq!(actions.matches("start slow").count(), starts, "{command}");
+    }
 }
 
 /// A node that is cut off counts as online until the loss timeout.

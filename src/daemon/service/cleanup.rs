@@ -40,12 +40,17 @@ impl Service {
         }
         let term = Term(self.highest_term.load(Ordering::Acquire));
         let (mut commands, mut cleared) = (Vec::new(), 0);
+        let to_clean = |identity: &NodeIdentity| {
+            let mut resources = resources_to_clean(&cib, &identity.id, rsc, refresh);
+            resources.retain(|it| node.is_some() || !is_locked_offline(&cib, identity, it));
+            resources
+        };
         for (id, name) in self.nodes() {
             if only.is_some_and(|o| o != id) || only_remote.is_some() {
                 continue;
             }
             let identity = NodeIdentity::new(id, name.clone());
-            for resource in resources_to_clean(&cib, &identity.id, rsc, refresh) {
+            for resource in to_clean(&identity) {
                 cleared += 1;
                 // Clear the node first, so that its state is gone before the resource is probed
                 // again.
@@ -59,7 +64,7 @@ impl Service {
                 continue;
             }
             let identity = remote::status_location(name);
-            for resource in resources_to_clean(&cib, &identity.id, rsc, refresh) {
+            for resource in to_clean(&identity) {
                 cleared += 1;
                 if let Some(host) = host {
                     self.clear_remote_history(&cib, host, name, term, &resource)
@@ -157,6 +162,23 @@ pub(crate) fn cleanup_key() -> TransitionKey {
         target_rc: 0,
         uuid: "cleanup".into(),
     }
+}
+
+/// Whether a resource has a shutdown lock on an offline node. Deleting that history ends the lock,
+/// so it takes a command that names the node.
+fn is_locked_offline(cib: &Cib, node: &NodeIdentity, rsc: &RscId) -> bool {
+    let state = cib
+        .status()
+        .and_then(|it| it.child_by_id("node_state", &node.id));
+    let lock = state
+        .filter(|it| !NodeState::read(it).is_active())
+        .and_then(|it| {
+            let resources = it.descend(&["lrm", "lrm_resources"])?;
+            resources
+                .child_by_id("lrm_resource", rsc.as_str())?
+                .get("shutdown-lock")
+        });
+    lock.is_some_and(|since| since != "0")
 }
 
 /// Whether a resource is configured or still has operation history.
