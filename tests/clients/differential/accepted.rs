@@ -34,6 +34,15 @@ impl Context<'_> {
         (self.before.and_then(|facts| facts.get(&key))).is_some_and(|it| it == value)
     }
 
+    /// Returns the resource of a fact about a node that is absent now.
+    fn resource_on_absent_node(&self, key: &Key) -> Option<String> {
+        let (id, host) = key.subject.split_once(" on ")?;
+        let state = self.facts[1].get(&Key::new(Kind::Node, host));
+        state
+            .is_none_or(|it| it != "running")
+            .then(|| id.to_owned())
+    }
+
     fn is_cleanup(&self) -> bool {
         matches!(&self.step.event, Event::Command { line, .. }
             if ["--cleanup", "--refresh", "crm_failcount"].iter().any(|word| line.contains(word)))
@@ -275,6 +284,58 @@ const ACCEPTED: &[Accepted] = &[
                 && matches!(context.step.event, Event::Crash(_))
                 && context.had_property("maintenance-mode", "true")
                 && context.had_property("stonith-enabled", "false")
+        },
+    },
+    Accepted {
+        topic: "Unmanaged resource on a lost node",
+        names: &[],
+        applies: |it, context| {
+            let is_managed_again = matches!(&context.step.event, Event::Command { line, .. }
+                if line.ends_with("is-managed --parameter-value true"));
+            let vanished = context.earlier.windows(2).flat_map(|pair| {
+                let (before, after) = (&pair[0][1], &pair[1][1]);
+                before.keys().filter(|key| {
+                    key.kind == Kind::Service
+                        && !after.contains_key(key)
+                        && !after.contains_key(&Key::new(Kind::Calls, &key.subject))
+                })
+            });
+            let mut blocked = vanished
+                .filter_map(|key| context.resource_on_absent_node(key))
+                .collect();
+            add_dependents(&mut blocked, &context.facts[1]);
+            let is_blocked = |key: &Key| {
+                key.kind == Kind::Service
+                    && !context.facts[1].contains_key(key)
+                    && primitives_in(&key.subject)
+                        .iter()
+                        .any(|id| blocked.contains(id))
+            };
+            is_managed_again
+                && context.had_property("stonith-enabled", "false")
+                && (is_blocked(&it.key)
+                    || it.key.kind == Kind::Rest && context.facts[0].keys().any(is_blocked))
+        },
+    },
+    Accepted {
+        topic: "Cleanup of an offline node",
+        names: &[],
+        applies: |it, context| {
+            let earlier = context.earlier.iter().flat_map(|[theirs, _]| theirs);
+            let mut cleared = earlier
+                .filter(|(key, calls)| key.kind == Kind::Calls && calls.contains("=6"))
+                .filter_map(|(key, _)| context.resource_on_absent_node(key))
+                .collect();
+            add_dependents(&mut cleared, &context.facts[1]);
+            context.is_cleanup()
+                && matches!(
+                    it.key.kind,
+                    Kind::Service | Kind::Calls | Kind::Order | Kind::Monitors
+                )
+                && matches!(it.values(), (None | Some("probe=7"), Some(_)))
+                && primitives_in(&it.key.subject)
+                    .iter()
+                    .any(|id| cleared.contains(id))
         },
     },
     Accepted {
