@@ -330,18 +330,6 @@ fn delete_attributes(state: &Element) -> Vec<Command> {
         .collect()
 }
 
-/// Returns the `node_state` write for a member whose daemon has never run. It is recorded as
-/// cleanly shut down.
-pub(super) fn never_started_command(id: NodeId, name: &NodeName) -> Command {
-    let mut state = Element::new("node_state")
-        .with("id", id.to_string())
-        .with("uname", name.as_str())
-        .with("crm-debug-origin", "coordinator")
-        .with("expected", "down");
-    minority::mark_offline(&mut state);
-    Command::modify("status", state).or_create()
-}
-
 /// Returns the write that adds or corrects a member's `node` element, so that the policy engine
 /// sees the member. Returns `None` if the element is already correct. Also returns `None` if it
 /// conflicts with another node's element.

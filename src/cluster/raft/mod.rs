@@ -30,6 +30,7 @@ mod log;
 mod machine;
 mod membership;
 mod network;
+mod new_member;
 mod offline;
 mod ownership;
 mod records;

@@ -16,6 +16,7 @@ use super::confirmed_commit::{CONFIRM_TIMEOUT_RANGE_S, UnconfirmedChange};
 use super::credentials;
 use super::dedup::Dedup;
 use super::history::{History, HistoryEntry};
+use super::new_member::initial_status_command;
 use super::ownership;
 use super::two_node::check_preconditions;
 use super::types::{
@@ -194,7 +195,14 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
                 let message = format!("`{}` is the only voter: add another one first", member.name);
                 return refuse(CrmExit::UNSAFE, message);
             }
+            let was_witness = !member.role.runs_resources();
             member.role = *role;
+            if was_witness
+                && role.runs_resources()
+                && let Some(command) = initial_status_command(state, &state.members[id])
+            {
+                return apply_cib(state, &command);
+            }
             done()
         }
         ClusterChange::TwoNode { on } => {
@@ -513,6 +521,7 @@ fn node_entry_command(state: &State, member: &Member, now_s: i64) -> Command {
         commands.extend(unnamed.map(|entry| Command::delete("status", entry.without_children())));
     }
     commands.push(Command::modify("nodes", entry).or_create());
+    commands.extend(initial_status_command(state, member));
     let comment = format!("node {} joined", member.name);
     with_system_origin(Command::transaction(commands), comment, now_s)
 }

@@ -1,6 +1,7 @@
 //! Reconciles membership in the CIB with the failure detector on every step.
 
 use super::*;
+use crate::cib::status::node_state::never_started_command;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
@@ -112,9 +113,7 @@ impl CoordinatorMachine {
     }
 
     /// For each member that was added under this leader, records that the member has never run
-    /// resources. The new member's daemon may not be started until much later. Without a
-    /// `node_state`, the state of its resources would be unknown, so the node would be fenced
-    /// before any resource could start.
+    /// resources, so that it is not fenced. From level 3, the join itself records that.
     fn record_new_members(
         &mut self,
         previous_members: &BTreeMap<NodeId, NodeName>,
@@ -128,7 +127,7 @@ impl CoordinatorMachine {
             let is_new =
                 !previous_members.contains_key(&id) && join::state_of(&self.cib, id).is_none();
             if is_new && id != self.settings.me {
-                let command = join::never_started_command(id, &name);
+                let command = never_started_command(id, &name);
                 self.write(WritePurpose::Membership(id), command, effects);
             }
         }

@@ -2,7 +2,7 @@
 
 use crate::{
     cib::{Cib, Command},
-    terms::{NodeName, text},
+    terms::{NodeId, NodeName, text},
     xml::{Element, xpath::literal},
 };
 
@@ -25,6 +25,20 @@ pub const BOOT_ID_ATTRIBUTE: &str = "boot-id";
 /// node off from its storage but leaves it running.
 #[doc(hidden)]
 pub const FENCED_BOOT_ID_ATTRIBUTE: &str = "fenced-boot-id";
+
+/// Returns the write that records a member whose daemon has never run as cleanly shut down.
+#[doc(hidden)]
+pub fn never_started_command(id: NodeId, name: &NodeName) -> Command {
+    let state = Element::new("node_state")
+        .with("id", id.to_string())
+        .with("uname", name.as_str())
+        .with("crm-debug-origin", "coordinator")
+        .with("expected", "down")
+        .with("in_ccm", "0")
+        .with("crmd", "0")
+        .with("join", "down");
+    Command::modify("status", state).or_create()
+}
 
 /// Identifies a node by CIB id and name. For remote nodes, the id is the name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,0 +1,99 @@
+//! The initial status of a member that has never run resources.
+//!
+//! The policy engine fences a node that has no `node_state`, and a new member's daemon may start
+//! much later. The log entry that admits the member therefore also records it as cleanly shut down.
+//! A separate write would be lost if the leader changed in between.
+
+use super::state::State;
+use super::types::{Level, Member};
+use crate::cib::Command;
+use crate::cib::status::node_state::never_started_command;
+
+/// Returns the write for a member that may run resources from now on, unless it already has a
+/// `node_state`. Below level 3 the coordinator makes this write, as older releases expect.
+pub(super) fn initial_status_command(state: &State, member: &Member) -> Option<Command> {
+    let status = state.cib.status()?;
+    let existing = status.child_by_id("node_state", &member.id.to_string());
+    (state.level() >= Level::OWNERSHIP && existing.is_none())
+        .then(|| never_started_command(member.id, &member.name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::types::{ClusterChange, MemberRole, Outcome, TokenRecord};
+    use super::*;
+    use crate::cib::{self, Cib};
+    use crate::terms::NodeId;
+    use crate::xml::Element;
+
+    const ID: NodeId = NodeId(1);
+
+    fn joined(level: Level, role: MemberRole) -> State {
+        let mut state = State {
+            cib: Cib::empty(),
+            next_id: ID,
+            level,
+            ..State::default()
+        };
+        state.apply_cluster_change(&ClusterChange::AddToken(TokenRecord {
+            hash: "hash".into(),
+            expires_s: 100,
+            role,
+            used: None,
+            remote: None,
+        }));
+        let outcome = state.apply_cluster_change(&ClusterChange::Join {
+            hash: "hash".into(),
+            now_s: 0,
+            name: "h1".into(),
+            addresses: Vec::new(),
+            key: "key".into(),
+            speaks: level,
+        });
+        assert_eq!(outcome, Outcome::Joined { id: ID });
+        state
+    }
+
+    fn expected(state: &State) -> Option<&str> {
+        state.cib.status()?.child("node_state")?.get("expected")
+    }
+
+    fn make_voter(state: &mut State) {
+        let role = MemberRole::Voter;
+        let outcome = state.apply_cluster_change(&ClusterChange::SetRole { id: ID, role });
+        assert_eq!(outcome, Outcome::Done(None));
+    }
+
+    #[test]
+    fn join_records_the_member_as_shut_down() {
+        for role in [MemberRole::Voter, MemberRole::Learner] {
+            assert_eq!(expected(&joined(Level::OWNERSHIP, role)), Some("down"));
+            assert_eq!(expected(&joined(Level::PROTOBUF, role)), None);
+        }
+    }
+
+    #[test]
+    fn witness_is_recorded_when_it_may_run_resources() {
+        for (level, recorded) in [(Level::OWNERSHIP, Some("down")), (Level::PROTOBUF, None)] {
+            let mut state = joined(level, MemberRole::Witness);
+            assert_eq!(expected(&state), None);
+            make_voter(&mut state);
+            assert_eq!(expected(&state), recorded);
+        }
+    }
+
+    #[test]
+    fn role_change_does_not_clear_a_node_that_may_have_run_resources() {
+        let mut learner = joined(Level::PROTOBUF, MemberRole::Learner);
+        learner.level = Level::OWNERSHIP;
+        make_voter(&mut learner);
+        assert_eq!(expected(&learner), None);
+
+        let mut witness = joined(Level::OWNERSHIP, MemberRole::Witness);
+        let lost = Element::new("node_state").with("id", "1");
+        let write = Command::modify("status", lost.with("expected", "member")).or_create();
+        witness.cib = cib::apply(&witness.cib, &write).cib;
+        make_voter(&mut witness);
+        assert_eq!(expected(&witness), Some("member"));
+    }
+}
