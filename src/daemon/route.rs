@@ -49,6 +49,8 @@ pub(super) struct Router {
     pub(super) announced_level: u32,
     /// The log position of the voter set last sent to the failure detector.
     pub(super) announced_voters: presence::VoterConfigId,
+    /// The applied term last sent to the failure detector.
+    pub(super) announced_applied_term: Term,
     pub(super) coordinator: coordinator::Handle,
     pub(super) executor: executor::driver::Handle,
     pub(super) fencer: fencer::driver::Handle,
@@ -410,10 +412,16 @@ impl Router {
     async fn tick(&mut self) {
         self.record_peer_contact();
         self.announce_cluster_level().await;
+        let applied_term = self.raft.applied_term();
         // The voter set can change without a leader change.
         let (_, (term, index)) = self.raft.voters_with_log_id();
         if self.announced_voters != (presence::VoterConfigId { term, index }) {
             self.leadership_changed().await;
+        }
+        if applied_term > self.announced_applied_term {
+            self.announced_applied_term = applied_term;
+            let event = presence::Event::TermApplied(applied_term);
+            self.presence.send(event).await;
         }
         let executor = self.executor.status();
         let (active, busy) = (!executor.active.is_empty(), executor.busy);

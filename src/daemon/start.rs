@@ -317,6 +317,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         presence: presence.clone(),
         suspect_ms: timing.presence.suspect_ms,
         announced_level: 0,
+        announced_applied_term: crate::terms::Term::default(),
         announced_voters: presence::VoterConfigId::default(),
         coordinator,
         executor: executor.clone(),

@@ -225,6 +225,7 @@ impl Machine {
             Event::Level(_) => {}
             Event::Roll(voter_config) => self.quorum.set_voter_config(voter_config),
             Event::RollSeen(voter_config) => self.quorum.logged_voter_config = voter_config,
+            Event::TermApplied(term) => self.quorum.applied_term = term,
             Event::Noted => self.quorum.on_record_persisted(),
             Event::Fenced(fenced) => self.quorum.has_fence_device = fenced,
             Event::Question(heartbeat) => self.on_heartbeat(now, heartbeat, effects),

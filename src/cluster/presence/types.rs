@@ -176,6 +176,10 @@ pub enum Event {
     /// the entry is acknowledged to the leader. From now on this voter promises nothing to nodes
     /// that know only older configurations.
     RollSeen(VoterConfigId),
+    /// This node has applied an entry of this term. Sent after the [`Event::Roll`] of any voter
+    /// configuration that precedes the entry.
+    #[doc(hidden)]
+    TermApplied(Term),
     /// The last [`Effect::Note`] is on disk.
     Noted,
     /// Whether a fence device can prove the loss of this node. If so, its leases may be long,

@@ -428,6 +428,14 @@ impl Raft {
         (stored.membership().get_joint_config().clone(), position)
     }
 
+    /// Returns the term of the last applied entry. A later call of [`Self::voters_with_log_id`]
+    /// reflects all entries up to that one, because both read openraft's metrics.
+    #[doc(hidden)]
+    pub fn applied_term(&self) -> Term {
+        let applied = self.inner.core().metrics().borrow().last_applied;
+        Term(applied.as_ref().map_or(0, super::type_config::term_of))
+    }
+
     /// Returns the time since a majority last acknowledged this leader, or `None` if this node is
     /// not the leader.
     pub fn quorum_age_ms(&self) -> Option<u64> {

@@ -296,12 +296,22 @@ impl World {
     /// Performs the part of the daemon's periodic tick that concerns Raft.
     pub(super) fn poll_raft(&mut self, n: usize) {
         self.announce_level(n);
-        let read = |raft: &Raft| (raft.voters_with_log_id().1, raft.withdrawable_fencing());
-        let Some(((term, index), withdrawable)) = self.with_raft(n, read) else {
+        let read = |raft: &Raft| {
+            (
+                raft.applied_term(),
+                raft.voters_with_log_id().1,
+                raft.withdrawable_fencing(),
+            )
+        };
+        let Some((applied_term, (term, index), withdrawable)) = self.with_raft(n, read) else {
             return;
         };
         if self.nodes[n].view.announced_voters != (VoterConfigId { term, index }) {
             self.leadership_changed(n);
+        }
+        if applied_term > self.nodes[n].view.announced_applied_term {
+            self.nodes[n].view.announced_applied_term = applied_term;
+            self.step_presence(n, presence::Event::TermApplied(applied_term));
         }
         if withdrawable.is_some() {
             self.step_node(n, Event::PeerReturned);

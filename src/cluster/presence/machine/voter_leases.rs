@@ -18,6 +18,8 @@ pub(super) struct QuorumLeaseState {
     pub(super) voter_config: VoterConfigId,
     /// The newest voter configuration in its log.
     pub(super) logged_voter_config: VoterConfigId,
+    /// The term of the last entry that this node has applied.
+    pub(super) applied_term: Term,
     /// Whether a fence device can prove the loss of this node.
     pub(super) has_fence_device: bool,
     pub(super) holder: LeaseHolder,
@@ -154,6 +156,7 @@ impl QuorumLeaseState {
         Self {
             voter_config: VoterConfigId::default(),
             logged_voter_config: VoterConfigId::default(),
+            applied_term: Term::default(),
             has_fence_device: false,
             holder: LeaseHolder::default(),
             unrefused: UnrefusedPeriods::default(),
@@ -200,7 +203,17 @@ impl QuorumLeaseState {
 
     /// Returns the newest voter configuration that this voter knows.
     pub(super) fn newest_voter_config(&self) -> VoterConfigId {
-        self.voter_config.max(self.logged_voter_config)
+        match self.may_take_effect(self.logged_voter_config) {
+            true => self.logged_voter_config,
+            false => self.voter_config,
+        }
+    }
+
+    /// Whether a voter configuration is newer than the one in use, and is or may yet be committed.
+    /// A node that has applied an entry of some term has all the entries of earlier terms that will
+    /// ever be committed.
+    fn may_take_effect(&self, config: VoterConfigId) -> bool {
+        config > self.voter_config && config.term >= self.applied_term.0
     }
 
     pub(super) fn mark_powered_off(&mut self, node: NodeId) {
@@ -403,7 +416,7 @@ impl Machine {
     /// Returns the voter configuration from which this node computes its own lease.
     fn lease_voters(&self) -> (VoterConfigId, &[BTreeSet<NodeId>]) {
         match &self.quorum.learned_config {
-            Some(newer) if newer.voter_config > self.quorum.voter_config => {
+            Some(newer) if self.quorum.may_take_effect(newer.voter_config) => {
                 (newer.voter_config, &newer.voters)
             }
             _ => (self.quorum.voter_config, &self.voters),
@@ -411,7 +424,10 @@ impl Machine {
     }
 
     fn learn_voter_config(&mut self, now: Mono, response: &VoterResponse) {
-        if !response.voters.is_empty() && response.roll > self.lease_voters().0 {
+        if !response.voters.is_empty()
+            && response.roll > self.lease_voters().0
+            && self.quorum.may_take_effect(response.roll)
+        {
             self.quorum.learned_config = Some(LearnedVoterConfig {
                 voter_config: response.roll,
                 voters: response.voters.clone(),

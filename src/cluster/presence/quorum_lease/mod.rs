@@ -48,6 +48,8 @@
 //!   of it. So leases backed only by the old voters end at most one maximum lease length after
 //!   those voters are dropped. The leader waits that long after each change that it learns of. The
 //!   leader proves no loss while its log has a newer voter configuration than the one in use.
+//! - *Abandoned voter changes.* A node ignores a configuration that can no longer be committed. No
+//!   voter is dropped because of it: its majorities intersect those of its committed predecessor.
 //! - *An incarnation ends with its lease.* Its promises do not count for the next incarnation, so a
 //!   node whose loss was proven does not regain its lease when the voters change. An incarnation
 //!   that does not get its first lease in time also ends.

@@ -21,5 +21,6 @@ pub(in crate::simulation) struct RaftView {
     pub(super) newest_voters: (u64, u64),
     /// What the state machines were last told.
     pub(super) announced_voters: VoterConfigId,
+    pub(super) announced_applied_term: crate::terms::Term,
     pub(super) announced_level: Level,
 }

@@ -257,12 +257,50 @@ fn a_short_lease_from_the_leader_is_awaited_after_the_switch() {
 fn a_node_whose_log_is_stalled_learns_the_voters_from_lease_replies() {
     let mut w = settled();
     let voter_config = VoterConfigId { term: 1, index: 9 };
+    w.step(2, Event::TermApplied(Term(1)));
     for id in [1, 3] {
         w.step(id, Event::RollSeen(voter_config));
         w.step(id, Event::Roll(voter_config));
     }
     w.run(6 * LOSS_MS);
     assert_eq!(w.lost(2), None);
+}
+
+/// Node 1 fails, and nodes 2 and 3 commit an entry of the next term.
+fn replace_leader(w: &mut World) {
+    w.isolate(1);
+    w.run(500);
+    w.elect(2, 2, &[2, 3]);
+    for id in [2, 3] {
+        w.step(id, Event::TermApplied(Term(2)));
+    }
+    w.run(3 * LOSS_MS);
+}
+
+#[test]
+fn learned_voters_that_were_never_committed_cost_no_lease() {
+    let mut w = settled();
+    let all: BTreeSet<NodeId> = [1, 2, 3].map(NodeId).into();
+    let joint = Event::Leadership {
+        term: Term(1),
+        leader: Some(NodeId(1)),
+        voters: vec![all.clone(), [1, 3].map(NodeId).into()],
+        members: all,
+    };
+    w.step(1, joint);
+    w.step(1, Event::Roll(VoterConfigId { term: 1, index: 9 }));
+    w.run(500);
+    replace_leader(&mut w);
+    assert_eq!((w.lost(2), w.lost(3)), (None, None));
+}
+
+/// A snapshot can replace an uncommitted entry without a truncation of the log.
+#[test]
+fn logged_voters_that_were_never_committed_cost_no_lease() {
+    let mut w = settled();
+    w.step(3, Event::RollSeen(VoterConfigId { term: 1, index: 9 }));
+    replace_leader(&mut w);
+    assert_eq!((w.lost(2), w.lost(3)), (None, None));
 }
 
 #[test]
