@@ -253,6 +253,9 @@ impl Router {
 
     async fn members_changed(&mut self) {
         let members = self.raft.local().members.clone();
+        if let Some(own) = members.get(&self.me) {
+            self.runs_resources = own.role.runs_resources();
+        }
         let addresses = |m: &crate::raft::Member| {
             let addresses = m.addresses.iter().copied();
             (m.id, addresses.map(crate::rpc::lease_address).collect())

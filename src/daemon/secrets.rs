@@ -151,6 +151,15 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
     let (mut checks, mut incomplete_syncs) = (0, 0);
     loop {
         let state = raft.local();
+        // A witness gets no secrets, but its role may change.
+        if !state
+            .members
+            .get(&me)
+            .is_some_and(|it| it.role.runs_resources())
+        {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            continue;
+        }
         let version = state.cib.version();
         let version = Some((version.admin_epoch, version.epoch));
         if last_version != version {

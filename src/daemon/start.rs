@@ -381,13 +381,11 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         "housekeeping",
         super::housekeeping::run_loop(raft.clone(), name.clone()),
     );
-    if role.runs_resources() {
-        let secrets_dir = executor.agent_environment().secrets.clone();
-        supervisor.spawn(
-            "the replication of secrets",
-            super::secrets::run_sync_loop(raft.clone(), secrets_from, me, secrets_dir),
-        );
-    }
+    let secrets_dir = executor.agent_environment().secrets.clone();
+    supervisor.spawn(
+        "the replication of secrets",
+        super::secrets::run_sync_loop(raft.clone(), secrets_from, me, secrets_dir),
+    );
     if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {
         tokio::spawn(super::housekeeping::follow_clock_offset(file.into()));
     }
@@ -413,7 +411,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     }
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     let mut outcome = stop::ShutdownOutcome::Clean;
-    if role == MemberRole::Witness {
+    let role = raft.local().members.get(&me).map_or(role, |m| m.role);
+    if role == MemberRole::Witness && executor.status().active.is_empty() {
         tracing::info!(node = %name, "{name} is shutting down");
     } else {
         let shutdown = stop::GracefulShutdown {

@@ -35,6 +35,7 @@ mod permissions;
 mod proto;
 mod released;
 mod rest_api;
+mod roles;
 mod rules;
 mod sample_inputs;
 mod schemas;

@@ -166,7 +166,7 @@ impl Machine {
     pub fn step(&mut self, now: &Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Began => self.on_start(now, effects),
-            Event::Members(members) => self.on_members_changed(members, effects),
+            Event::Members(members) => self.on_members_changed(now, members, effects),
             Event::Leadership(leadership, voters) => {
                 self.on_leadership_changed(now, leadership, voters, effects);
             }
@@ -247,11 +247,27 @@ impl Machine {
         effects.push(Effect::Shown(self.cib.clone()));
     }
 
-    fn on_members_changed(&mut self, members: Vec<Member>, effects: &mut Vec<Effect>) {
+    fn on_members_changed(&mut self, now: &Now, members: Vec<Member>, effects: &mut Vec<Effect>) {
         let running = members.iter().filter(|m| m.runs_resources);
         let running = running.map(|m| (m.id, m.name.clone())).collect();
         effects.push(Effect::Coordinator(coordinator::Event::Members(running)));
-        self.members = members;
+        let previous = std::mem::replace(&mut self.members, members);
+        let runs_resources = |id| self.members.iter().any(|m| m.id == id && m.runs_resources);
+        if let CommandAuthority::Leader(_) = self.authority {
+            // The coordinator may have discarded a former witness's state, and cannot plan without it.
+            for (id, state) in convert::all_peer_states(self.settings.me, &now.presence) {
+                if runs_resources(id) && previous.iter().any(|m| m.id == id && !m.runs_resources) {
+                    let peer = coordinator::Event::Peer(id, convert::convert_peer_state(state));
+                    effects.push(Effect::Coordinator(peer));
+                }
+            }
+        }
+        // Never the reverse: whatever a new witness still runs must stop if it loses its lease.
+        if runs_resources(self.settings.me) && !self.settings.runs_resources {
+            self.settings.runs_resources = true;
+            self.authority_inputs.runs_resources = true;
+            self.update_takeover_config(now, true, effects);
+        }
     }
 
     fn on_leadership_changed(
