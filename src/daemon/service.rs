@@ -264,6 +264,11 @@ impl Service {
         if let AdminRequest::Remove { node } = &request {
             self.check_removal(node).await?;
         }
+        if let AdminRequest::SetRole { node, role } = &request
+            && !role.runs_resources()
+        {
+            self.check_may_become_witness(node).await?;
+        }
         if let AdminRequest::SetAddresses {
             node,
             addresses,

@@ -1,5 +1,6 @@
 //! `crm cluster role` turns running nodes into witnesses and back.
 
+use crate::backup::rejected;
 use crate::fencing_live::Cluster;
 
 /// Returns the nodes on which the resource has its state file.
@@ -45,4 +46,26 @@ fn former_witness_stops_its_resources_without_quorum() {
         daemon.kill().expect("the signal is sent");
     }
     cluster.eventually("db has stopped", |c| active_on(c).is_empty());
+}
+
+#[test]
+fn only_an_idle_node_becomes_a_witness() {
+    let cluster = Cluster::start();
+    cluster.say(1, "crm configure property stonith-enabled=false");
+    cluster.say(1, "crm configure primitive db ocf:systole:Dummy");
+    cluster.say(1, "crm -w configure location db-home db inf: n3");
+    rejected(
+        &cluster,
+        1,
+        "crm cluster role n3 witness",
+        "node standby n3",
+    );
+    assert_eq!(active_on(&cluster), [3]);
+    cluster.say(1, "crm -w node standby n3");
+    cluster.say(1, "crm cluster role n3 witness");
+    cluster.say(1, "crm cluster wait 30");
+    assert!(matches!(active_on(&cluster)[..], [1 | 2]));
+
+    cluster.say(1, "crm cluster role n3 voter");
+    cluster.eventually("db is back on n3", |c| active_on(c) == [3]);
 }

@@ -129,6 +129,22 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_owns_a_resource_cannot_become_a_witness() {
+        let set_role = |level, id, role| {
+            let change = ClusterChange::SetRole {
+                id: NodeId(id),
+                role,
+            };
+            cluster(level).apply_cluster_change(&change).exit()
+        };
+        let (level, witness) = (Level::OWNERSHIP, MemberRole::Witness);
+        assert_eq!(set_role(level, 2, witness), CrmExit::UNSAFE);
+        assert_eq!(set_role(level, 2, MemberRole::Learner), CrmExit::OK);
+        assert_eq!(set_role(level, 3, witness), CrmExit::OK);
+        assert_eq!(set_role(Level::PROTOBUF, 2, witness), CrmExit::OK);
+    }
+
+    #[test]
     fn a_node_that_owns_a_resource_cannot_be_removed() {
         let mut state = cluster(Level::OWNERSHIP);
         let remove = |id| {

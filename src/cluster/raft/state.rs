@@ -186,7 +186,7 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
         ClusterChange::Enrol { hash, now_s, key } => apply_enrollment(state, hash, *now_s, key),
         ClusterChange::Remove { id, now_s } => remove_member(state, *id, *now_s),
         ClusterChange::SetRole { id, role } => {
-            let voters = count_voters(state);
+            let (voters, owns_resources) = (count_voters(state), state.owns_resources(*id));
             let members = Arc::make_mut(&mut state.members);
             let Some(member) = members.get_mut(id) else {
                 return refuse(CrmExit::NO_SUCH, unknown_member_message(*id));
@@ -196,6 +196,13 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
                 return refuse(CrmExit::UNSAFE, message);
             }
             let was_witness = !member.role.runs_resources();
+            if owns_resources && !was_witness && !role.runs_resources() {
+                let message = format!(
+                    "resources may be active on `{0}`: run `crm -w node standby {0}` first",
+                    member.name
+                );
+                return refuse(CrmExit::UNSAFE, message);
+            }
             member.role = *role;
             if was_witness
                 && role.runs_resources()

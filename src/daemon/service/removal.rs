@@ -1,5 +1,5 @@
-//! Preconditions for removing a member. The scheduler forgets a removed node and starts its
-//! resources elsewhere, so the resources must be known to have stopped.
+//! Preconditions for removing a member or making it a witness. The scheduler forgets such a node and
+//! starts its resources elsewhere, so the resources must be known to have stopped.
 
 use std::time::Duration;
 
@@ -10,8 +10,9 @@ use crate::outcome::{Failure, write_failure};
 use crate::raft::{Raft, State};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{CrmExit, NodeId};
+use crate::{clock, policy};
 
-/// How long to wait for a shutdown or a manual fencing confirmation to be recorded.
+/// How long to wait for probes, a shutdown or a manual fencing confirmation to be recorded.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Service {
@@ -20,6 +21,40 @@ impl Service {
         self.raft.barrier().await.map_err(write_failure)?;
         check_stopped(&self.raft, self.resolve_member(node)?, node).await
     }
+
+    /// Rejects making a node a witness while resources may be active or about to start on it.
+    pub(super) async fn check_may_become_witness(&self, node: &str) -> Result<(), Failure> {
+        self.raft.barrier().await.map_err(write_failure)?;
+        let id = self.resolve_member(node)?;
+        let deadline = tokio::time::Instant::now() + RELEASE_TIMEOUT;
+        let mut states = self.raft.watch();
+        while tokio::time::Instant::now() < deadline {
+            let state = states.borrow_and_update().clone();
+            let check = tokio::task::spawn_blocking(move || is_idle(&state, id));
+            if matches!(check.await, Ok(true)) {
+                return Ok(());
+            }
+            let _ = tokio::time::timeout_at(deadline, states.changed()).await;
+        }
+        let message = format!(
+            "cannot make `{node}` a witness: resources may be active on it. Move them away with \
+             `crm -w node standby {node}`; if it is powered off, run `crm node clearstate {node}`"
+        );
+        Err((CrmExit::UNSAFE, message))
+    }
+}
+
+/// Whether the node is known to run nothing, and the scheduler has no resource action for it.
+fn is_idle(state: &State, id: NodeId) -> bool {
+    let Some(member) = state.members.get(&id).filter(|it| it.role.runs_resources()) else {
+        return true;
+    };
+    let plan = policy::schedule(state.cib.root(), &clock::input_at(clock::wall_s()));
+    let mut nodes = plan.facts.nodes.iter().filter(|it| it.name == member.name);
+    let mut targets = (plan.graph.actions()).filter_map(|it| it.op().and(it.node.as_ref()));
+    nodes.all(|it| !it.unclean && it.running.is_empty())
+        && targets.all(|it| it.name != member.name)
+        && !state.owns_resources(id)
 }
 
 /// Checks that the member `id`, named `node`, is down and runs nothing. The local state must be
