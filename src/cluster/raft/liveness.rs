@@ -50,34 +50,19 @@ impl Raft {
     ) -> Result<(), Error> {
         let votes = |id: &NodeId| state.members.get(id).is_some_and(|it| it.role.votes());
         let others = state.members.keys().copied().filter(|id| *id != leaving);
-        let mut down: BTreeSet<NodeId> = others.filter(votes).collect();
+        let others: BTreeSet<NodeId> = others.filter(votes).collect();
         // Removing the last voter is rejected later, when the change is applied.
-        if !votes(&leaving) || down.is_empty() {
+        if !votes(&leaving) || others.is_empty() {
             return Ok(());
-        }
-        let mut probes = JoinSet::new();
-        for id in down.iter().copied() {
-            let raft = self.clone();
-            probes.spawn(timeout(PROBE_TIMEOUT, async move {
-                while !raft.responds(id).await {
-                    sleep(PROBE_RETRY_DELAY).await;
-                }
-                id
-            }));
         }
         // A member becomes a Raft voter only after it has started, so a member that never started
         // does not count against the majority.
         let voting: BTreeSet<NodeId> = self.voters().into_iter().flatten().collect();
-        let mut up = 0;
-        while let Some(probed) = probes.join_next().await {
-            if let Ok(Ok(id)) = probed {
-                down.remove(&id);
-                up += 1;
-            }
-            if up > down.intersection(&voting).count() {
-                return Ok(());
-            }
-        }
+        let is_enough =
+            |up: &BTreeSet<NodeId>| up.len() > (&others - up).intersection(&voting).count();
+        let Err(down) = self.probe_until(&others, is_enough).await else {
+            return Ok(());
+        };
         let name = |id: &NodeId| state.members[id].name.to_string();
         let down: Vec<String> = down.iter().map(name).collect();
         Err(Error::Refused(format!(
@@ -86,5 +71,46 @@ impl Raft {
             name(&leaving),
             down.join(", ")
         )))
+    }
+
+    /// Returns whether the current voters need this one for a responsive majority. Such a voter
+    /// must not be removed: members stop talking to it at once, so the joint configuration that
+    /// takes its vote away could never commit.
+    #[doc(hidden)]
+    pub async fn needs_vote_of(&self, id: NodeId) -> bool {
+        let sets = self.voters();
+        let mut others: BTreeSet<NodeId> = sets.iter().flatten().copied().collect();
+        let is_enough = |up: &BTreeSet<NodeId>| {
+            (sets.iter()).all(|set| set.intersection(up).count() > set.len() / 2)
+        };
+        others.remove(&id) && self.probe_until(&others, is_enough).await.is_err()
+    }
+
+    /// Probes members until enough of them have responded, or else returns those that are down.
+    async fn probe_until(
+        &self,
+        members: &BTreeSet<NodeId>,
+        is_enough: impl Fn(&BTreeSet<NodeId>) -> bool,
+    ) -> Result<(), BTreeSet<NodeId>> {
+        let mut probes = JoinSet::new();
+        for id in members.iter().copied() {
+            let raft = self.clone();
+            probes.spawn(timeout(PROBE_TIMEOUT, async move {
+                while !raft.responds(id).await {
+                    sleep(PROBE_RETRY_DELAY).await;
+                }
+                id
+            }));
+        }
+        let mut up = BTreeSet::new();
+        while let Some(probed) = probes.join_next().await {
+            if let Ok(Ok(id)) = probed {
+                up.insert(id);
+            }
+            if is_enough(&up) {
+                return Ok(());
+            }
+        }
+        Err(members - &up)
     }
 }

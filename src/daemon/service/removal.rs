@@ -72,17 +72,25 @@ pub(crate) async fn check_stopped(raft: &Raft, id: NodeId, node: &str) -> Result
     }
     let mut state = raft.watch();
     let released = state.wait_for(|state| is_released(state, id) || seeded(Bug::OwnerRemoved));
-    if matches!(
+    if !matches!(
         tokio::time::timeout(RELEASE_TIMEOUT, released).await,
         Ok(Ok(_))
     ) {
-        return Ok(());
+        let message = format!(
+            "cannot remove `{node}`: resources may still be active on it. Wait until it has been \
+             fenced, or power it off and run `crm node clearstate {node}`"
+        );
+        return Err((CrmExit::UNSAFE, message));
     }
-    let message = format!(
-        "cannot remove `{node}`: resources may still be active on it. Wait until it has been \
-         fenced, or power it off and run `crm node clearstate {node}`"
-    );
-    Err((CrmExit::UNSAFE, message))
+    // A node that missed the probe may still be up and voting, even after fabric fencing.
+    if raft.needs_vote_of(id).await {
+        let message = format!(
+            "cannot remove `{node}`: the cluster would lose quorum without its vote. Start the other \
+             voters, or run `crm cluster role {node} learner` while it is up"
+        );
+        return Err((CrmExit::UNSAFE, message));
+    }
+    Ok(())
 }
 
 /// Returns whether the replicated state shows that nothing runs on the node.

@@ -62,3 +62,17 @@ async fn a_node_elected_during_its_own_demotion_hands_over() {
 async fn an_uncommitted_demotion_does_not_block_the_election() {
     interrupt_demotion(1).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn vote_is_needed_unless_the_other_voters_are_a_responsive_majority() {
+    let cluster = Cluster::bootstrap().await.join(MemberRole::Voter).await;
+    let first = cluster.node(NodeId(1));
+    assert!(first.needs_vote_of(NodeId(2)).await, "one of two");
+    assert!(!first.needs_vote_of(NodeId(3)).await, "not a voter");
+
+    let cluster = cluster.join(MemberRole::Voter).await;
+    assert!(!first.needs_vote_of(NodeId(2)).await);
+    cluster.kill(NodeId(3)).await;
+    assert!(first.needs_vote_of(NodeId(2)).await);
+    assert!(!first.needs_vote_of(NodeId(3)).await);
+}
