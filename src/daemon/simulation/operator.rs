@@ -125,7 +125,8 @@ impl World {
                 let id = node.id.to_string();
                 ownership::owners_on(&state.cib, &id).any(|owner| owner.stop_failed())
             };
-            if self.is_permanently_lost(m) && !self.scenario.fencing && has_failed_stop() {
+            let is_off = self.is_permanently_lost(m) && !node.powered;
+            if is_off && !self.scenario.fencing && has_failed_stop() {
                 return Some(OperatorTask::ConfirmLoss(m));
             }
             if state.members.get(&node.id)?.role != self.usual_role(m) {
