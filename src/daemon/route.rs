@@ -215,7 +215,10 @@ impl Router {
                     }
                     self.on_request(request).await;
                 }
-                Input::TwoNode(two_node_request) => self.step(Event::Want(two_node_request)).await,
+                Input::TwoNode(two_node_request) => {
+                    self.report_peer_restarts().await;
+                    self.step(Event::Want(two_node_request)).await;
+                }
                 Input::Tick => self.tick().await,
             }
         }
@@ -287,6 +290,12 @@ impl Router {
         self.announced_voters = presence::VoterConfigId { term, index };
         let event = presence::Event::Roll(self.announced_voters);
         self.presence.send(event).await;
+    }
+
+    async fn report_peer_restarts(&mut self) {
+        if let Some((peer, count)) = self.raft.peer_restarts() {
+            self.step(Event::PeerRestarts(peer, count)).await;
+        }
     }
 
     async fn on_executor(&mut self, out: executor::driver::ExecutorOutput) {
@@ -441,6 +450,7 @@ impl Router {
         }
         let busy = busy || self.coordinator.status().busy;
         self.step(Event::Tick { active, busy }).await;
+        self.report_peer_restarts().await;
         if self.raft.withdrawable_fencing().is_some() {
             self.step(Event::PeerReturned).await;
         }

@@ -185,6 +185,11 @@ impl Machine {
                     self.jobs.query_power(now, target, levels);
                 }
             }
+            Event::Restarted(node) => {
+                (self.operations.iter_mut())
+                    .filter(|op| op.request.action.kills() && same_node(&op.request.target, &node))
+                    .for_each(Operation::on_target_restarted);
+            }
             Event::Withdraw(target) => self.withdraw(now, &target, out),
             Event::Renewing(nodes) => self.renewing = nodes,
             Event::Message(from, message) => self.on_message(now, from, message, out),

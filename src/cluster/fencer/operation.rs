@@ -60,6 +60,8 @@ pub(super) struct Operation {
     pub(super) waiters: Vec<Request>,
     /// The target's incarnation when the operation began, according to the CIB.
     pub(super) target_incarnation: u64,
+    /// Whether the target has restarted after a device may have acted, whatever the CIB says.
+    has_target_restarted: bool,
     /// Requests that arrived after a device may have acted and the target had rejoined. The device's
     /// success proves nothing about the target's new incarnation.
     pub(super) late_requests: Vec<Request>,
@@ -150,6 +152,7 @@ impl Operation {
             request,
             waiters: Vec::new(),
             target_incarnation: 0,
+            has_target_restarted: false,
             late_requests: Vec::new(),
             phase: Phase::Querying,
             responses: PeerCapabilities::new(),
@@ -242,13 +245,18 @@ impl Operation {
         });
     }
 
+    /// Handles [`super::Event::Restarted`].
+    pub(super) fn on_target_restarted(&mut self) {
+        self.has_target_restarted |= self.phase != Phase::Querying;
+    }
+
     /// Merges an identical request for this incarnation of the target. The new requester needs a
     /// result, so an earlier withdrawal no longer applies.
     pub(super) fn merge_request(&mut self, request: Request, target_incarnation: u64) {
         if self.phase == Phase::Querying {
             self.target_incarnation = target_incarnation;
         }
-        if self.target_incarnation != target_incarnation {
+        if self.has_target_restarted || self.target_incarnation != target_incarnation {
             return self.late_requests.push(request);
         }
         self.withdrawn = false;

@@ -541,6 +541,9 @@ pub enum Event {
     /// operation continues if a device in its current topology level has already acted; that level
     /// is then completed. It also continues if another client is waiting for it.
     Withdraw(NodeName),
+    /// A node has a new incarnation, which the operations in progress may not end.
+    #[doc(hidden)]
+    Restarted(NodeName),
     /// The nodes whose run lease is still being renewed. They feed their watchdog, so watchdog
     /// fencing does not succeed for them.
     Renewing(BTreeSet<NodeName>),

@@ -69,6 +69,8 @@ pub struct Machine {
     has_fence_protection: bool,
     /// Two-node mode: the peer loss last reported to the coordinator.
     reported_peer_loss: Option<u64>,
+    /// The count of the last [`Event::PeerRestarts`].
+    peer_restarts: u64,
     /// Each node's watchdog reset time, as last sent to the fencer.
     watchdogs: BTreeMap<NodeName, u64>,
     /// Each node's incarnation and SBD disks, as last sent to the fencer.
@@ -116,6 +118,7 @@ impl Machine {
             has_device: false,
             has_fence_protection: false,
             reported_peer_loss: None,
+            peer_restarts: 0,
             watchdogs: BTreeMap::new(),
             slots: BTreeMap::new(),
             watchdog_ms: 0,
@@ -216,6 +219,7 @@ impl Machine {
             Event::OwnershipKept => self.begin_takeover(now, effects),
             Event::LocalResources(local) => self.on_local_resources(local),
             Event::Want(want) => self.on_two_node_request(now, want, effects),
+            Event::PeerRestarts(peer, count) => self.on_peer_restarts(peer, count, effects),
             Event::PeerReturned => self.on_peer_returned(effects),
             Event::Attributes(id, command) if self.uses_overlay => {
                 let result = self.write_overlay(now, &command, effects);

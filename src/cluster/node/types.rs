@@ -117,6 +117,10 @@ pub enum Event {
     Want(TwoNodeRequest),
     /// Two-node mode: the peer whose fencing is pending is responding again.
     PeerReturned,
+    /// Two-node mode: how often the peer has restarted. Sent on each tick, and before each
+    /// [`Event::Want`].
+    #[doc(hidden)]
+    PeerRestarts(NodeId, u64),
     /// A write requested by the attribute manager.
     Attributes(attributes::WriteId, Command),
     /// This node's watchdog timeout (0 if it has none), and the shared disks on which it watches

@@ -85,6 +85,8 @@ struct TwoNodeState {
     proof: Option<PeerDownProof>,
     /// Number of proofs written so far.
     losses: u64,
+    /// How often the peer's incarnation has changed.
+    peer_restarts: u64,
 }
 
 impl TwoNode {
@@ -115,6 +117,7 @@ impl TwoNode {
             failed: None,
             proof: None,
             losses: 0,
+            peer_restarts: 0,
         };
         let two_node = Self {
             protocol: Mutex::new(protocol),
@@ -232,6 +235,15 @@ impl Raft {
             .lock_state()
             .machine
             .withdrawable_request()
+    }
+
+    /// Returns the peer, and how often this node has heard from another of its incarnations.
+    /// Returns `None` outside two-node mode.
+    #[doc(hidden)]
+    pub fn peer_restarts(&self) -> Option<(NodeId, u64)> {
+        let protocol = self.inner.two_node.lock_state();
+        let is_enabled = protocol.machine.phase() != Phase::Off;
+        is_enabled.then_some((protocol.peer?, protocol.peer_restarts))
     }
 
     /// Reports the result of fencing the peer: the device or user that fenced it, or the reason why
@@ -488,9 +500,11 @@ impl Inner {
         protocol.peers_term = protocol.peers_term.max(hello.term);
         let incarnation = protocol.machine.peer_incarnation();
         let _ = self.two_node.step(protocol, event);
-        if protocol.machine.phase() == Phase::Alone
-            && protocol.machine.peer_incarnation() != incarnation
-        {
+        if protocol.machine.peer_incarnation() == incarnation {
+            return;
+        }
+        protocol.peer_restarts += 1;
+        if protocol.machine.phase() == Phase::Alone {
             protocol.proof = None;
         }
     }

@@ -176,6 +176,7 @@ impl World {
             (self.nodes[n].replica.as_mut()).and_then(|it| it.next_two_node_request())
         {
             self.trace(format_args!("{} {request:?}", n + 1));
+            self.report_peer_restarts(n);
             self.step_node(n, Event::Want(request));
         }
         for output in outputs {
@@ -282,6 +283,12 @@ impl World {
         self.check_single_sole_voter(n);
     }
 
+    fn report_peer_restarts(&mut self, n: usize) {
+        if let Some(Some((peer, count))) = self.with_raft(n, Raft::peer_restarts) {
+            self.step_node(n, Event::PeerRestarts(peer, count));
+        }
+    }
+
     fn announce_level(&mut self, n: usize) {
         let view = &mut self.nodes[n].view;
         let level = view.state.level();
@@ -313,6 +320,7 @@ impl World {
             self.nodes[n].view.announced_applied_term = applied_term;
             self.step_presence(n, presence::Event::TermApplied(applied_term));
         }
+        self.report_peer_restarts(n);
         if withdrawable.is_some() {
             self.step_node(n, Event::PeerReturned);
         }

@@ -10,7 +10,7 @@ use crate::node::{convert, devices, two_node};
 use crate::presence;
 use crate::raft::{TwoNodePhase, TwoNodeRequest};
 use crate::seeded::{Bug, seeded};
-use crate::terms::Term;
+use crate::terms::{NodeId, Term};
 use crate::xml::Element;
 
 impl Machine {
@@ -219,6 +219,18 @@ impl Machine {
         self.configure_fencer(now, effects);
         let command = Box::new(fencer::Command::Fence(request));
         effects.push(Effect::Fencer(fencer::Event::Command(command)));
+    }
+
+    /// Two-node mode: tells the fencer that the peer has restarted. The CIB does not show that
+    /// until both nodes have committed a write.
+    pub(super) fn on_peer_restarts(&mut self, peer: NodeId, count: u64, effects: &mut Vec<Effect>) {
+        if std::mem::replace(&mut self.peer_restarts, count) != count
+            && let Some(member) = self.members.iter().find(|m| m.id == peer)
+        {
+            effects.push(Effect::Fencer(fencer::Event::Restarted(
+                member.name.clone(),
+            )));
+        }
     }
 
     /// Two-node mode: cancels the fencing of a peer that is responding again, unless the fence

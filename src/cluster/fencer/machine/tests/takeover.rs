@@ -38,6 +38,29 @@ impl Network {
 }
 
 #[test]
+fn request_after_the_targets_restart_does_not_share_an_earlier_success() {
+    let log_after_restart_of = |node: &str| {
+        let mut net = cluster();
+        net.configure(&["h1"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
+        net.fence_unresponsive(Action::Off);
+        assert_eq!(net.log(), "h1: f off h3");
+        net.send_event("h1", Event::Restarted(node.into()));
+        net.fence_unresponsive(Action::Off);
+        net.finish_run(0);
+        net.log()
+    };
+    assert_eq!(
+        log_after_restart_of("h2"),
+        "h1: done h3 by h1; h1: done h3 by h1"
+    );
+    let log = log_after_restart_of("h3");
+    assert!(
+        log.starts_with("h1: done h3 by h1; h1: done h3 failed"),
+        "{log}"
+    );
+}
+
+#[test]
 fn suspended_coordinator_does_not_continue_its_operation() {
     for action in [Action::Off, Action::On] {
         let log_after = |gap_ms: u64, result| {
