@@ -499,11 +499,18 @@ impl Inner {
     fn record_peer_hello(&self, protocol: &mut TwoNodeState, event: Event, hello: Hello) {
         protocol.peers_term = protocol.peers_term.max(hello.term);
         let incarnation = protocol.machine.peer_incarnation();
+        let was_fencing = protocol.machine.phase() == Phase::Fencing;
         let _ = self.two_node.step(protocol, event);
         if protocol.machine.peer_incarnation() == incarnation {
             return;
         }
         protocol.peer_restarts += 1;
+        if was_fencing {
+            // The silence of the previous incarnation is no reason to fence this one.
+            self.two_node
+                .last_response
+                .fetch_max(Mono::now().0, Ordering::Relaxed);
+        }
         if protocol.machine.phase() == Phase::Alone {
             protocol.proof = None;
         }
