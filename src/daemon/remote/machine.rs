@@ -20,6 +20,11 @@ use super::types::{AttemptId, ConnectionTask, Effect, Event, Now, RemoteEndpoint
 
 /// Delay between connection attempts, in milliseconds.
 const RETRY_DELAY_MS: u64 = 500;
+/// How long a replaced connection is not reported as failed: twice the default fencing timeout. The
+/// cluster reconnects from another member without waiting for this one to be fenced, and a failed
+/// monitor here would get the healthy remote node fenced too. The limit covers a new connection that
+/// was lost without a record.
+const REPLACED_GRACE_MS: u64 = 120_000;
 
 /// The connection to one remote node.
 #[derive(Debug, Default)]
@@ -40,7 +45,8 @@ enum State {
     /// The remote node has accepted a newer connection.
     Replaced {
         by: CommandStamp,
-        is_migrating: bool,
+        /// When the connection counts as lost; `None` if it was migrated.
+        fails_at: Option<Mono>,
     },
 }
 
@@ -92,6 +98,7 @@ impl Machine {
                     .map_or(it.deadline, |retry_at| retry_at.min(it.deadline)),
             ),
             State::Up(up) => up.pings.iter().map(|ping| ping.deadline).min(),
+            State::Replaced { fails_at, .. } => *fails_at,
             _ => None,
         }
     }
@@ -194,12 +201,9 @@ impl Machine {
                 return;
             }
             State::Broken(why) if task.recurring => error_outcome(why),
-            State::Replaced {
-                is_migrating: true, ..
-            } => Outcome::done(0),
-            State::Replaced { by, .. } if task.recurring => error_outcome(&format!(
-                "the remote node has accepted a newer connection ({by})"
-            )),
+            State::Replaced { fails_at, .. } if task.recurring || fails_at.is_none() => {
+                Outcome::done(0)
+            }
             _ => Outcome::done(OcfExit::NOT_RUNNING.0),
         };
         effects.push(Effect::Complete(task.run, outcome));
@@ -289,18 +293,14 @@ impl Machine {
             }
             State::Up(up) if up.attempt == attempt => {
                 for ping in up.pings {
-                    let outcome = error_outcome("the connection was taken over");
                     effects.push(Effect::Complete(
                         ping.run,
-                        with_run_time(outcome, ping.started_at, now),
+                        with_run_time(Outcome::done(0), ping.started_at, now),
                     ));
                 }
-                let is_migrating = up.is_migrating;
-                self.state = State::Replaced { by, is_migrating };
+                let fails_at = (!up.is_migrating).then(|| now.plus(REPLACED_GRACE_MS));
+                self.state = State::Replaced { by, fails_at };
                 effects.push(Effect::Disconnect(attempt));
-                if !is_migrating {
-                    effects.push(Effect::MonitorNow);
-                }
             }
             other => self.state = other,
         }
@@ -364,6 +364,11 @@ impl Machine {
                 it.attempt = self.last;
                 it.retry_at = None;
                 effects.push(Effect::Connect(it.attempt, it.target.clone()));
+            }
+            State::Replaced { by, fails_at } if fails_at.is_some_and(|at| at <= now) => {
+                let why = format!("the remote node has accepted a newer connection ({by})");
+                self.state = State::Broken(why);
+                effects.push(Effect::MonitorNow);
             }
             State::Up(up) => {
                 let (late, open) = std::mem::take(&mut up.pings)
@@ -529,11 +534,21 @@ mod tests {
         );
         assert_eq!(harness.step(task(3, "monitor", true)), ["complete 3 0 0"]);
         assert_eq!(harness.step(task(4, "stop", false)), ["complete 4 0 0"]);
+    }
 
+    #[test]
+    fn replaced_connection_fails_only_if_the_cluster_never_stops_it() {
         let mut deposed = Harness::up();
-        let replaced = deposed.step(Event::Replaced(AttemptId(1), by));
-        assert_eq!(replaced, ["disconnect 1", "monitor"]);
-        assert_eq!(deposed.step(task(3, "monitor", true)), ["complete 3 4 1"]);
+        assert_eq!(deposed.step(task(2, "monitor", true)), ["ping 1"]);
+        let replaced = deposed.step(Event::Replaced(AttemptId(1), CommandStamp::default()));
+        assert_eq!(replaced, ["complete 2 0 0", "disconnect 1"]);
+        assert_eq!(deposed.step(task(3, "monitor", true)), ["complete 3 0 0"]);
+        assert_eq!(deposed.step(task(4, "monitor", false)), ["complete 4 0 7"]);
+
+        deposed.now = REPLACED_GRACE_MS;
+        assert_eq!(deposed.machine.next_wake(), Some(Mono(deposed.now)));
+        assert_eq!(deposed.step(Event::Tick), ["monitor"]);
+        assert_eq!(deposed.step(task(5, "monitor", true)), ["complete 5 4 1"]);
     }
 
     #[test]
