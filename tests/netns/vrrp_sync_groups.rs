@@ -54,8 +54,13 @@ fn good(output: &Output) -> String {
 }
 
 fn both_at(lab: &Lab, host: &str, what: &str) {
+    let mut last = None;
     until(what, 10 * SECOND, || {
-        lab.holders(IN) == [host] && lab.holders(OUT) == [host]
+        let holders = [lab.holders(IN), lab.holders(OUT)];
+        if last.replace(holders.clone()).as_ref() != Some(&holders) {
+            println!("{what}: held by {holders:?}");
+        }
+        holders == [[host], [host]]
     });
     println!("{what}: {host} has both");
 }
