@@ -258,7 +258,7 @@ impl World {
     /// Updates the time at which a node last reached a majority of voters. The voters need not be
     /// reachable at the same time, because a lease is measured from the oldest grant in the
     /// majority.
-    fn update_majority_contact(&mut self, n: usize) {
+    pub(super) fn update_majority_contact(&mut self, n: usize) {
         let node = &self.nodes[n];
         // In a joint configuration, the old voters' grants remain valid.
         let Some(voters) = node.view.voters.first() else {

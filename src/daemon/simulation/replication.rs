@@ -280,6 +280,8 @@ impl World {
         view.announced_voters = VoterConfigId { term, index };
         self.step_node(n, Event::Leadership(leadership, voters));
         self.step_presence(n, presence::Event::Roll(VoterConfigId { term, index }));
+        // A voter may grant a lease and fail before the next periodic sample.
+        self.update_majority_contact(n);
         self.check_single_sole_voter(n);
     }
 
