@@ -14,7 +14,7 @@ use crate::executor::{self, Report};
 use crate::node::reports::{ReportIncarnation, ReportQueue};
 use crate::node::stop_rules::StopRules;
 use crate::raft::{ClientWrite, Raft};
-use crate::terms::{NodeId, NodeName};
+use crate::terms::{NodeId, NodeName, TransitionKey};
 
 use super::deliver::CoordinatorNotifier;
 use super::supervisor::Supervisor;
@@ -243,5 +243,15 @@ pub(super) async fn write_and_apply(raft: &Raft, write: ClientWrite) -> Result<(
     match tokio::time::timeout(LOCAL_APPLY_TIMEOUT, applied).await {
         Ok(Ok(_)) => Ok(()),
         _ => Err("the write was committed, but this node has not applied it in time".into()),
+    }
+}
+
+/// Returns the transition key of a cleanup command. No transition waits for it.
+pub(crate) fn cleanup_key() -> TransitionKey {
+    TransitionKey {
+        action: 0,
+        transition: -1,
+        target_rc: 0,
+        uuid: "cleanup".into(),
     }
 }

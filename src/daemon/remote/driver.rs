@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
@@ -12,7 +12,7 @@ use super::machine::Machine;
 use super::types::{
     AttemptId, ConnectionTask, Effect, Event, ForwardedRequest, RemoteEndpoint, RemoteReports,
 };
-use super::write::{ConnectionWriter, disconnect_command};
+use super::write::{ConnectionWriter, delete_history_event, disconnect_command, recorded_stamp};
 use crate::attributes;
 use crate::certificates::CertificateManager;
 use crate::cib;
@@ -461,7 +461,10 @@ impl Driver {
     async fn step(&mut self, rsc: &RscId, event: Event) {
         let mut effects = Vec::new();
         let remote = self.connections.entry(rsc.clone()).or_default();
-        remote.machine.step(Mono::now(), event, &mut effects);
+        let recorded = recorded_stamp(&self.settings.raft.local().cib, &rsc.as_str().into());
+        remote
+            .machine
+            .step(Mono::now(), recorded, event, &mut effects);
         for effect in effects {
             self.perform_effect(rsc, effect).await;
         }
@@ -475,11 +478,7 @@ impl Driver {
                 let hello = ToRemote::Hello {
                     host: self.settings.name.clone(),
                     stamp,
-                    term: Term(
-                        self.settings
-                            .highest_term
-                            .load(std::sync::atomic::Ordering::Acquire),
-                    ),
+                    term: self.highest_term(),
                     trusted: self.settings.keys.trusted().into_values().collect(),
                 };
                 if let Some(connection) = self.open_connection_for(&node, attempt) {
@@ -506,7 +505,16 @@ impl Driver {
                 let monitor = executor::Event::Look(rsc.clone());
                 self.settings.executor.send(monitor).await;
             }
+            Effect::DeleteHistory => {
+                tracing::info!(%node, "another member has taken over the connection to {node}");
+                let delete = delete_history_event(rsc.clone(), self.highest_term());
+                self.settings.executor.send(delete).await;
+            }
         }
+    }
+
+    fn highest_term(&self) -> Term {
+        Term(self.settings.highest_term.load(Ordering::Acquire))
     }
 
     fn connect(&self, rsc: RscId, attempt: AttemptId, target: RemoteEndpoint) {

@@ -3,13 +3,14 @@
 //!
 //! ```text
 //!   Idle ──start──► Connecting ──accepted, and recorded in the CIB──► Up ──┬──► Broken (lost)
-//!    ▲               (retried until the operation times out)               └──► Replaced
+//!    ▲               (retried until the operation times out)               └──► Migrated or Replaced
 //!    └──stop, from any state
 //! ```
 //!
 //! A lost connection is reported immediately as a failed monitor; it is never reconnected
 //! automatically. The policy engine decides whether to reconnect, from which node, and whether to
-//! fence first.
+//! fence first. A connection that another member has taken over is not a failure, which would get
+//! the healthy remote node fenced: its history on this member is deleted instead.
 
 use crate::clock::Mono;
 use crate::executor::{Outcome, RunId};
@@ -20,11 +21,6 @@ use super::types::{AttemptId, ConnectionTask, Effect, Event, Now, RemoteEndpoint
 
 /// Delay between connection attempts, in milliseconds.
 const RETRY_DELAY_MS: u64 = 500;
-/// How long a replaced connection is not reported as failed: twice the default fencing timeout. The
-/// cluster reconnects from another member without waiting for this one to be fenced, and a failed
-/// monitor here would get the healthy remote node fenced too. The limit covers a new connection that
-/// was lost without a record.
-const REPLACED_GRACE_MS: u64 = 120_000;
 
 /// The connection to one remote node.
 #[derive(Debug, Default)]
@@ -42,12 +38,10 @@ enum State {
     Broken(String),
     Connecting(PendingStart),
     Up(EstablishedConnection),
-    /// The remote node has accepted a newer connection.
-    Replaced {
-        by: CommandStamp,
-        /// When the connection counts as lost; `None` if it was migrated.
-        fails_at: Option<Mono>,
-    },
+    /// Another member has connected as the second step of a migration. A stop follows.
+    Migrated,
+    /// Another member has connected without waiting for this one, which is about to be fenced.
+    Replaced,
 }
 
 /// A start in progress.
@@ -98,13 +92,25 @@ impl Machine {
                     .map_or(it.deadline, |retry_at| retry_at.min(it.deadline)),
             ),
             State::Up(up) => up.pings.iter().map(|ping| ping.deadline).min(),
-            State::Replaced { fails_at, .. } => *fails_at,
             _ => None,
         }
     }
 
-    /// Handles one event and appends the resulting effects to `effects`.
-    pub(crate) fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+    /// Handles one event and appends the resulting effects to `effects`. `recorded` is the stamp of
+    /// the current connection according to the CIB.
+    pub(crate) fn step(
+        &mut self,
+        now: Now,
+        recorded: Option<CommandStamp>,
+        event: Event,
+        effects: &mut Vec<Effect>,
+    ) {
+        // The remote node's own notice may be lost, or arrive after the CIB has rejected a write.
+        if let State::Up(up) = &self.state
+            && let Some(by) = recorded.filter(|by| *by > up.stamp)
+        {
+            self.on_replaced(now, up.attempt, by, effects);
+        }
         match event {
             Event::Task(task) => self.on_task(now, task, effects),
             Event::Connected(attempt) => {
@@ -201,8 +207,12 @@ impl Machine {
                 return;
             }
             State::Broken(why) if task.recurring => error_outcome(why),
-            State::Replaced { fails_at, .. } if task.recurring || fails_at.is_none() => {
-                Outcome::done(0)
+            State::Migrated => Outcome::done(0),
+            // This monitor has outlived the deletion of the history, so repeat that.
+            State::Replaced if task.recurring => {
+                effects.push(Effect::Complete(task.run, Outcome::done(0)));
+                effects.push(Effect::DeleteHistory);
+                return;
             }
             _ => Outcome::done(OcfExit::NOT_RUNNING.0),
         };
@@ -227,7 +237,7 @@ impl Machine {
                 effects.push(Effect::Disconnect(up.attempt));
                 effects.push(Effect::RecordDisconnect(up.stamp));
             }
-            State::Idle | State::Broken(_) | State::Replaced { .. } => {}
+            State::Idle | State::Broken(_) | State::Migrated | State::Replaced => {}
         }
     }
 
@@ -298,9 +308,13 @@ impl Machine {
                         with_run_time(Outcome::done(0), ping.started_at, now),
                     ));
                 }
-                let fails_at = (!up.is_migrating).then(|| now.plus(REPLACED_GRACE_MS));
-                self.state = State::Replaced { by, fails_at };
                 effects.push(Effect::Disconnect(attempt));
+                if up.is_migrating {
+                    self.state = State::Migrated;
+                } else {
+                    self.state = State::Replaced;
+                    effects.push(Effect::DeleteHistory);
+                }
             }
             other => self.state = other,
         }
@@ -365,11 +379,6 @@ impl Machine {
                 it.retry_at = None;
                 effects.push(Effect::Connect(it.attempt, it.target.clone()));
             }
-            State::Replaced { by, fails_at } if fails_at.is_some_and(|at| at <= now) => {
-                let why = format!("the remote node has accepted a newer connection ({by})");
-                self.state = State::Broken(why);
-                effects.push(Effect::MonitorNow);
-            }
             State::Up(up) => {
                 let (late, open) = std::mem::take(&mut up.pings)
                     .into_iter()
@@ -430,12 +439,14 @@ mod tests {
     struct Harness {
         machine: Machine,
         now: u64,
+        recorded: Option<CommandStamp>,
     }
 
     impl Harness {
         fn step(&mut self, event: Event) -> Vec<String> {
             let mut effects = Vec::new();
-            self.machine.step(Mono(self.now), event, &mut effects);
+            self.machine
+                .step(Mono(self.now), self.recorded, event, &mut effects);
             let message = |effect: Effect| match effect {
                 Effect::Complete(run, it) => {
                     format!("complete {} {} {}", run.0, it.status.code(), it.rc.0)
@@ -449,6 +460,7 @@ mod tests {
                 Effect::Ping(_, number) => format!("ping {number}"),
                 Effect::RecordDisconnect(_) => "record end".into(),
                 Effect::MonitorNow => "monitor".into(),
+                Effect::DeleteHistory => "delete history".into(),
             };
             effects.into_iter().map(message).collect()
         }
@@ -537,18 +549,49 @@ mod tests {
     }
 
     #[test]
-    fn replaced_connection_fails_only_if_the_cluster_never_stops_it() {
+    fn replaced_connection_is_deleted_from_the_history_and_never_fails() {
         let mut deposed = Harness::up();
         assert_eq!(deposed.step(task(2, "monitor", true)), ["ping 1"]);
         let replaced = deposed.step(Event::Replaced(AttemptId(1), CommandStamp::default()));
-        assert_eq!(replaced, ["complete 2 0 0", "disconnect 1"]);
-        assert_eq!(deposed.step(task(3, "monitor", true)), ["complete 3 0 0"]);
-        assert_eq!(deposed.step(task(4, "monitor", false)), ["complete 4 0 7"]);
+        assert_eq!(
+            replaced,
+            ["complete 2 0 0", "disconnect 1", "delete history"]
+        );
 
-        deposed.now = REPLACED_GRACE_MS;
-        assert_eq!(deposed.machine.next_wake(), Some(Mono(deposed.now)));
-        assert_eq!(deposed.step(Event::Tick), ["monitor"]);
-        assert_eq!(deposed.step(task(5, "monitor", true)), ["complete 5 4 1"]);
+        deposed.now = 86_400_000;
+        assert!(deposed.step(Event::Tick).is_empty());
+        assert_eq!(
+            deposed.step(task(3, "monitor", true)),
+            ["complete 3 0 0", "delete history"]
+        );
+        assert_eq!(deposed.step(task(4, "monitor", false)), ["complete 4 0 7"]);
+    }
+
+    #[test]
+    fn loss_or_timeout_is_no_failure_once_the_cib_records_a_newer_connection() {
+        for event in [Event::Lost(AttemptId(1), "reset".into()), Event::Tick] {
+            let effects_with = |action| {
+                let mut harness = Harness::up();
+                harness.step(task(2, "monitor", true));
+                harness.now = 2_000;
+                harness.recorded = Some(CommandStamp {
+                    action,
+                    ..CommandStamp::default()
+                });
+                harness.step(event.clone())
+            };
+            assert_eq!(
+                effects_with(2),
+                ["complete 2 0 0", "disconnect 1", "delete history"]
+            );
+            for own_or_older in [1, 0] {
+                let result = effects_with(own_or_older).remove(0);
+                assert!(
+                    ["complete 2 4 1", "complete 2 2 1"].contains(&&*result),
+                    "{result}"
+                );
+            }
+        }
     }
 
     #[test]

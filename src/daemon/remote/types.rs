@@ -113,6 +113,8 @@ pub(crate) enum Effect {
     Complete(RunId, Outcome),
     /// Run the connection's recurring monitor immediately.
     MonitorNow,
+    /// End the connection's recurring monitor and delete its history on this member.
+    DeleteHistory,
 }
 
 /// The current monotonic time.

@@ -20,9 +20,9 @@ use crate::clock::wall_s;
 use crate::executor::{self, Event, Report};
 use crate::node::reports::ReportBatch;
 use crate::raft::{ClientWrite, Level, Raft};
-use crate::result_writer::{self, WriteResult};
+use crate::result_writer::{self, WriteResult, cleanup_key};
 use crate::rpc::{CommandStamp, ToRemote};
-use crate::terms::{ExecStatus, NodeName, OpKey, Term, TransitionKey};
+use crate::terms::{ExecStatus, NodeName, OpKey, RscId, Term, TransitionKey};
 use crate::xml::{Element, xpath::literal};
 
 /// Node state attribute with the remote node's incarnation at the last connect.
@@ -163,7 +163,8 @@ fn find_node_state<'a>(cib: &'a Cib, node: &NodeName) -> Option<&'a Element> {
     cib.status()?.child_by_id("node_state", node.as_str())
 }
 
-fn recorded_stamp(cib: &Cib, node: &NodeName) -> Option<CommandStamp> {
+/// Returns the stamp of the latest connection to a remote node, according to the CIB.
+pub(crate) fn recorded_stamp(cib: &Cib, node: &NodeName) -> Option<CommandStamp> {
     let text = find_node_state(cib, node)?.get(CONNECTION)?;
     let mut numbers = text.split('.').map(str::parse::<i64>);
     let mut next = || numbers.next()?.ok();
@@ -245,6 +246,12 @@ pub(crate) fn disconnect_command(node: &NodeName, stamp: CommandStamp) -> Comman
     let state = status_location(node).element().with("in_ccm", "0");
     let state = Command::modify("status", state).or_create();
     Command::transaction(vec![require_current_connection(node, stamp), state])
+}
+
+/// Returns the executor event that deletes a connection resource's history on this member.
+pub(crate) fn delete_history_event(rsc: RscId, term: Term) -> Event {
+    let key = cleanup_key();
+    Event::Command(Box::new(executor::Command::Forget { term, rsc, key }))
 }
 
 /// Returns a command that fails its transaction unless this connection is the current one.

@@ -10,8 +10,9 @@ use crate::cib::{self, Cib, Command};
 use crate::clock::wall_s;
 use crate::executor;
 use crate::outcome::{Failure, check_accepted, write_failure};
+use crate::result_writer::cleanup_key;
 use crate::rpc::{AdminResponse, PeerRequest};
-use crate::terms::{CrmExit, NodeId, NodeName, RscId, Term, TransitionKey};
+use crate::terms::{CrmExit, NodeId, NodeName, RscId, Term};
 use crate::{deliver, remote, result_writer};
 
 impl Service {
@@ -152,16 +153,6 @@ pub(crate) fn online_incarnation(cib: &Cib, node: NodeId) -> Option<u64> {
     let state = cib.status()?.child_by_id("node_state", &node.to_string())?;
     let incarnation = state.get("incarnation")?.parse().ok();
     incarnation.filter(|_| NodeState::read(state).is_active())
-}
-
-/// Returns the transition key of a cleanup command. No transition waits for it.
-pub(crate) fn cleanup_key() -> TransitionKey {
-    TransitionKey {
-        action: 0,
-        transition: -1,
-        target_rc: 0,
-        uuid: "cleanup".into(),
-    }
 }
 
 /// Whether a resource has a shutdown lock on an offline node. Deleting that history ends the lock,

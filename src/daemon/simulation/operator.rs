@@ -234,7 +234,7 @@ impl World {
             };
             for rsc in resources_to_clean(&state.cib, &identity.id, only.as_deref(), is_refresh) {
                 commands.push(record::cleaned(&identity, &rsc));
-                let key = cleanup::cleanup_key();
+                let key = crate::result_writer::cleanup_key();
                 let forget = executor::Command::Forget { term, rsc, key };
                 if let Some(to) = to {
                     self.send_cleanup(n, to, forget);

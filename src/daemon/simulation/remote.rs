@@ -15,7 +15,9 @@ use crate::executor::{self, OperationCommand, RunId};
 use crate::node::reports;
 use crate::remote::session::{self, ConnectionId, RemoteSession};
 use crate::remote::types::{AttemptId, ConnectionTask, Effect, Event};
-use crate::remote::write::{ConnectionWriter, disconnect_command};
+use crate::remote::write::{
+    ConnectionWriter, delete_history_event, disconnect_command, recorded_stamp,
+};
 use crate::rpc::{CommandStamp, FromRemote, ToRemote};
 use crate::terms::{NodeName, RscId, Term};
 use tokio::sync::mpsc;
@@ -108,8 +110,9 @@ impl World {
         if matches!(event, Event::Lost(..) | Event::Recorded(..)) {
             self.trace(format_args!("{} connection: {event:?}", n + 1));
         }
+        let recorded = recorded_stamp(&self.nodes[n].view.state.cib, &REMOTE_NODE.into());
         let machine = &mut self.nodes[n].daemon.remote.machine;
-        machine.step(mono, event, &mut effects);
+        machine.step(mono, recorded, event, &mut effects);
         for effect in effects {
             self.perform_connection_effect(n, effect);
         }
@@ -160,6 +163,12 @@ impl World {
             Effect::MonitorNow => {
                 let monitor = executor::Event::Look(RscId::from(REMOTE_NODE));
                 self.schedule_daemon_event(n, 0, DaemonEvent::Executor(monitor));
+            }
+            Effect::DeleteHistory => {
+                self.trace(format_args!("{} connection: replaced", n + 1));
+                let delete =
+                    delete_history_event(REMOTE_NODE.into(), Term(self.nodes[n].view.term));
+                self.schedule_daemon_event(n, 0, DaemonEvent::Executor(delete));
             }
         }
     }
