@@ -1,4 +1,4 @@
-//! The initial status of a member that has never run resources.
+//! The status of a member that runs no resources: one that has just joined, or a new witness.
 //!
 //! The policy engine fences a node that has no `node_state`, and a new member's daemon may start
 //! much later. The log entry that admits the member therefore also records it as cleanly shut down.
@@ -7,7 +7,7 @@
 use super::state::State;
 use super::types::{Level, Member};
 use crate::cib::Command;
-use crate::cib::status::node_state::never_started_command;
+use crate::cib::status::node_state::{NodeIdentity, never_started_command};
 
 /// Returns the write for a member that may run resources from now on, unless it already has a
 /// `node_state`. Below level 3 the coordinator makes this write, as older releases expect.
@@ -18,10 +18,22 @@ pub(super) fn initial_status_command(state: &State, member: &Member) -> Option<C
         .then(|| never_started_command(member.id, &member.name))
 }
 
+/// Returns the write that resets the status of a member that becomes a witness. The new entry has no
+/// incarnation, so a start that is already dispatched cannot be recorded as pending and never runs.
+pub(super) fn witness_status_command(state: &State, member: &Member) -> Option<Command> {
+    let entry = NodeIdentity::new(member.id, member.name.clone()).xpath("");
+    let reset = vec![
+        Command::delete_xpath(&entry),
+        never_started_command(member.id, &member.name),
+    ];
+    (state.level() >= Level::OWNERSHIP).then(|| Command::transaction(reset))
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::types::{ClusterChange, MemberRole, Outcome, TokenRecord};
     use super::*;
+    use crate::cib::status::record::require_incarnation;
     use crate::cib::{self, Cib};
     use crate::terms::NodeId;
     use crate::xml::Element;
@@ -79,6 +91,26 @@ mod tests {
             assert_eq!(expected(&state), None);
             make_voter(&mut state);
             assert_eq!(expected(&state), recorded);
+        }
+    }
+
+    #[test]
+    fn new_witness_cannot_record_a_dispatched_start() {
+        for (level, is_accepted) in [(Level::OWNERSHIP, false), (Level::PROTOBUF, true)] {
+            let mut state = joined(level, MemberRole::Voter);
+            let node = NodeIdentity::new(ID, "h1");
+            let online = node
+                .element()
+                .with("incarnation", "7")
+                .with("expected", "member");
+            state.cib = cib::apply(&state.cib, &Command::modify("status", online).or_create()).cib;
+            let role = MemberRole::Witness;
+            let outcome = state.apply_cluster_change(&ClusterChange::SetRole { id: ID, role });
+            assert_eq!(outcome, Outcome::Done(None));
+
+            let written = cib::apply(&state.cib, &require_incarnation(&node, 7));
+            assert_eq!(written.answer.is_ok(), is_accepted);
+            assert_eq!(expected(&state) == Some("member"), is_accepted);
         }
     }
 

@@ -16,7 +16,7 @@ use super::confirmed_commit::{CONFIRM_TIMEOUT_RANGE_S, UnconfirmedChange};
 use super::credentials;
 use super::dedup::Dedup;
 use super::history::{History, HistoryEntry};
-use super::new_member::initial_status_command;
+use super::new_member::{initial_status_command, witness_status_command};
 use super::ownership;
 use super::two_node::check_preconditions;
 use super::types::{
@@ -185,33 +185,7 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
         },
         ClusterChange::Enrol { hash, now_s, key } => apply_enrollment(state, hash, *now_s, key),
         ClusterChange::Remove { id, now_s } => remove_member(state, *id, *now_s),
-        ClusterChange::SetRole { id, role } => {
-            let (voters, owns_resources) = (count_voters(state), state.owns_resources(*id));
-            let members = Arc::make_mut(&mut state.members);
-            let Some(member) = members.get_mut(id) else {
-                return refuse(CrmExit::NO_SUCH, unknown_member_message(*id));
-            };
-            if !role.votes() && member.role.votes() && voters == 1 {
-                let message = format!("`{}` is the only voter: add another one first", member.name);
-                return refuse(CrmExit::UNSAFE, message);
-            }
-            let was_witness = !member.role.runs_resources();
-            if owns_resources && !was_witness && !role.runs_resources() {
-                let message = format!(
-                    "resources may be active on `{0}`: run `crm -w node standby {0}` first",
-                    member.name
-                );
-                return refuse(CrmExit::UNSAFE, message);
-            }
-            member.role = *role;
-            if was_witness
-                && role.runs_resources()
-                && let Some(command) = initial_status_command(state, &state.members[id])
-            {
-                return apply_cib(state, &command);
-            }
-            done()
-        }
+        ClusterChange::SetRole { id, role } => set_role(state, *id, *role),
         ClusterChange::TwoNode { on } => {
             if *on && let Err(why) = check_preconditions(&state.cib, state.members.values()) {
                 return refuse(CrmExit::UNSAFE, why);
@@ -462,6 +436,36 @@ fn add_member(state: &mut State, member: Member, now_s: i64) -> (Outcome, Option
     let command =
         (member.role != MemberRole::Witness).then(|| node_entry_command(state, &member, now_s));
     Arc::make_mut(&mut state.members).insert(member.id, member);
+    match command {
+        Some(command) => apply_cib(state, &command),
+        None => (Outcome::Done(None), None),
+    }
+}
+
+fn set_role(state: &mut State, id: NodeId, role: MemberRole) -> (Outcome, Option<Patch>) {
+    let refuse = |exit, message| (rejected_outcome(exit, message), None);
+    let (voters, owns_resources) = (count_voters(state), state.owns_resources(id));
+    let Some(member) = Arc::make_mut(&mut state.members).get_mut(&id) else {
+        return refuse(CrmExit::NO_SUCH, unknown_member_message(id));
+    };
+    if !role.votes() && member.role.votes() && voters == 1 {
+        let message = format!("`{}` is the only voter: add another one first", member.name);
+        return refuse(CrmExit::UNSAFE, message);
+    }
+    let ran_resources = member.role.runs_resources();
+    if owns_resources && ran_resources && !role.runs_resources() {
+        let message = format!(
+            "resources may be active on `{0}`: run `crm -w node standby {0}` first",
+            member.name
+        );
+        return refuse(CrmExit::UNSAFE, message);
+    }
+    member.role = role;
+    let command = match (ran_resources, role.runs_resources()) {
+        (false, true) => initial_status_command(state, &state.members[&id]),
+        (true, false) => witness_status_command(state, &state.members[&id]),
+        _ => None,
+    };
     match command {
         Some(command) => apply_cib(state, &command),
         None => (Outcome::Done(None), None),
