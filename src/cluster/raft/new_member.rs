@@ -2,15 +2,45 @@
 //!
 //! The policy engine fences a node that has no `node_state`, and a new member's daemon may start
 //! much later. The log entry that admits the member therefore also records it as cleanly shut down.
-//! A separate write would be lost if the leader changed in between.
+//! Below level 3, the member that handles the join makes a separate write, as older releases expect.
 
+use super::handle::Raft;
 use super::state::State;
-use super::types::{Level, Member};
-use crate::cib::Command;
+use super::types::{Error, Level, Member};
 use crate::cib::status::node_state::{NodeIdentity, never_started_command};
+use crate::cib::{Command, Op};
+use crate::terms::NodeId;
+
+impl Raft {
+    /// Records a member that has just joined as cleanly shut down, unless it has a `node_state`. The
+    /// member must not have its certificate yet: that proves that it has run nothing.
+    ///
+    /// # Errors
+    /// Fails if the cluster has no leader.
+    #[doc(hidden)]
+    pub async fn record_new_member(&self, id: NodeId, now_s: i64) -> Result<(), Error> {
+        let state = self.barrier().await?;
+        if let Some(command) = separate_status_command(&state, id) {
+            // The write is rejected if the coordinator has created the entry first.
+            self.propose(command.at(now_s)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn separate_status_command(state: &State, id: NodeId) -> Option<Command> {
+    let member = state
+        .members
+        .get(&id)
+        .filter(|it| it.role.runs_resources())?;
+    (state.level() < Level::OWNERSHIP).then(|| Command {
+        op: Op::Create,
+        ..never_started_command(id, &member.name)
+    })
+}
 
 /// Returns the write for a member that may run resources from now on, unless it already has a
-/// `node_state`. Below level 3 the coordinator makes this write, as older releases expect.
+/// `node_state`.
 pub(super) fn initial_status_command(state: &State, member: &Member) -> Option<Command> {
     let status = state.cib.status()?;
     let existing = status.child_by_id("node_state", &member.id.to_string());
@@ -35,7 +65,6 @@ mod tests {
     use super::*;
     use crate::cib::status::record::require_incarnation;
     use crate::cib::{self, Cib};
-    use crate::terms::NodeId;
     use crate::xml::Element;
 
     const ID: NodeId = NodeId(1);
@@ -82,6 +111,24 @@ mod tests {
             assert_eq!(expected(&joined(Level::OWNERSHIP, role)), Some("down"));
             assert_eq!(expected(&joined(Level::PROTOBUF, role)), None);
         }
+    }
+
+    #[test]
+    fn separate_write_below_level_3_never_overwrites_a_status() {
+        let mut state = joined(Level::PROTOBUF, MemberRole::Voter);
+        let command = separate_status_command(&state, ID).expect("a write");
+        state.cib = cib::apply(&state.cib, &command).cib;
+        assert_eq!(expected(&state), Some("down"));
+
+        let online = NodeIdentity::new(ID, "h1")
+            .element()
+            .with("expected", "member");
+        let online = cib::apply(&state.cib, &Command::modify("status", online)).cib;
+        assert_eq!(cib::apply(&online, &command).cib, online);
+
+        assert!(
+            separate_status_command(&joined(Level::PROTOBUF, MemberRole::Witness), ID).is_none()
+        );
     }
 
     #[test]

@@ -391,7 +391,8 @@ impl JoinHandler {
                 }
             }
         };
-        let state = raft.barrier().await?;
+        raft.record_new_member(id, now_s).await?;
+        let state = raft.local();
         let role = state
             .members
             .get(&id)

@@ -19,7 +19,7 @@ use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record;
 use crate::coordinator::ownership;
 use crate::node::reports::flatten_transactions;
-use crate::raft::{ClusterChange, Level, MemberRole, TokenRecord};
+use crate::raft::{ClusterChange, Level, MemberRole, Outcome, TokenRecord};
 use crate::service::{cleanup, live_status, removal};
 use crate::terms::{NodeId, Term};
 use crate::{coordinator, executor, fencer};
@@ -348,7 +348,9 @@ impl World {
         self.checks.burst.has_moved_services = true;
         self.spawn(n, |raft| async move {
             raft.change(ClusterChange::AddToken(token)).await.ok()?;
-            raft.change(join).await.ok()?;
+            if let Outcome::Joined { id } = raft.change(join).await.ok()?.outcome {
+                raft.record_new_member(id, now_s).await.ok()?;
+            }
             None
         });
     }
