@@ -78,8 +78,14 @@ impl CertificateManager {
 
     fn reload_ca_keys(&self) -> Result<(), crate::rpc::Error> {
         // Delete the former CA. The daemon may have crashed before deleting it.
-        if let [only] = self.raft.local().authorities.as_slice() {
-            ClusterCa::retire_previous(&self.paths.data, &only.fingerprint)?;
+        let only = match self.raft.local().authorities.as_slice() {
+            [only] => Some(only.fingerprint.clone()),
+            // A former witness has fetched its first key, which the next rotation must not replace.
+            [] if ClusterCa::all(&self.paths.data)?.len() == 1 => self.keys.issuer(),
+            _ => None,
+        };
+        if let Some(only) = only {
+            ClusterCa::retire_previous(&self.paths.data, &only)?;
         }
         let all = ClusterCa::all(&self.paths.data)?.into_iter();
         let all = all.map(|it| (it.fingerprint(), Arc::new(it))).collect();

@@ -80,11 +80,12 @@ pub(super) fn due_steps(
         }
         _ => steps.extend(certificate_announcement(me, own, state).map(RenewalStep::Propose)),
     }
-    if let Some(newest) = newest
+    // The state lists no CA before the first rotation, but a former witness needs that key too.
+    if let Some(needed) = newest.or(own.issuer.as_ref())
         && member.role.runs_resources()
-        && !own.keys.contains(newest)
+        && !own.keys.contains(needed)
     {
-        steps.push(RenewalStep::Fetch(newest.clone()));
+        steps.push(RenewalStep::Fetch(needed.clone()));
     }
     if is_leader && let Some(newest) = newest {
         let has_new = |id| {

@@ -270,7 +270,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         forwarded_inbox,
     );
     supervisor.spawn("the service for remote nodes", for_remotes);
-    let join_handler = JoinHandler::load(&paths, config.cluster)?;
+    let join_handler = Some(JoinHandler::new(&paths, config.cluster)?);
     let for_peers = Arc::clone(&service) as Arc<dyn rpc::PeerService>;
     let _peer_listener = rpc::serve_peers(
         addresses.subscribe_peer_addresses(),

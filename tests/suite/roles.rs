@@ -1,7 +1,7 @@
 //! `crm cluster role` turns running nodes into witnesses and back.
 
 use crate::backup::rejected;
-use crate::fencing_live::Cluster;
+use crate::fencing_live::{Cluster, free_addresses};
 
 /// Returns the nodes on which the resource has its state file.
 fn active_on(cluster: &Cluster) -> Vec<usize> {
@@ -68,4 +68,33 @@ fn only_an_idle_node_becomes_a_witness() {
 
     cluster.say(1, "crm cluster role n3 voter");
     cluster.eventually("db is back on n3", |c| active_on(c) == [3]);
+}
+
+#[test]
+fn node_that_joined_as_a_witness_signs_certificates_after_its_promotion() {
+    let mut cluster = Cluster::start();
+    cluster.say(1, "crm configure property stonith-enabled=false");
+    let addresses = free_addresses(2);
+    let join = |n: usize, token: &str| {
+        format!(
+            "join --name n{n} --address {} {}",
+            addresses[n - 4],
+            token.trim()
+        )
+    };
+    cluster.say(4, &join(4, &cluster.say(1, "token --role witness")));
+    cluster.daemon(4);
+    cluster.eventually("n4 is up", |c| c.run(4, &["crm", "cluster", "wait", "5"]).0);
+    let key_file = systole::rpc::Paths::new(Some(cluster.home(4)))
+        .data
+        .join("ca.key");
+    assert!(!key_file.exists());
+
+    cluster.say(1, "crm cluster role n4 voter");
+    cluster.eventually("n4 has the CA key", |_| key_file.exists());
+    // A token lists only the members that run resources.
+    for n in 1..=3 {
+        cluster.say(4, &format!("crm cluster role n{n} witness"));
+    }
+    cluster.say(5, &join(5, &cluster.say(4, "token")));
 }

@@ -265,15 +265,26 @@ impl JoinHandler {
     /// # Errors
     /// Fails if a file cannot be read.
     pub fn load(paths: &Paths, cluster: Uuid) -> Result<Option<Self>, Error> {
-        let paths = paths.clone();
-        let can_sign = !ClusterCa::all(&paths.data)?.is_empty();
-        let profile = NodeConfig::load(&paths)?.profile;
-        Ok(can_sign.then(|| Self {
-            paths,
+        let handler = Self::new(paths, cluster)?;
+        Ok(handler.can_sign()?.then_some(handler))
+    }
+
+    /// Returns a handler that admits nodes whenever this member has the CA key.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read.
+    #[doc(hidden)]
+    pub fn new(paths: &Paths, cluster: Uuid) -> Result<Self, Error> {
+        Ok(Self {
+            paths: paths.clone(),
             cluster,
             failed_attempts: short_token::FailedAttempts::default(),
-            profile,
-        }))
+            profile: NodeConfig::load(paths)?.profile,
+        })
+    }
+
+    pub(super) fn can_sign(&self) -> Result<bool, Error> {
+        Ok(!ClusterCa::all(&self.paths.data)?.is_empty())
     }
 
     /// Returns the signing CA and the PEM of all trusted CAs, the signing one first.

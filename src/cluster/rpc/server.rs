@@ -480,11 +480,6 @@ impl Peer for PeerGrpcService {
     }
 
     async fn join(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
-        let Some(joins) = self.joins.clone() else {
-            return Err(Status::unavailable(
-                "this member cannot sign certificates: try another member",
-            ));
-        };
         let from = request.extensions().get::<PeerIdentity>();
         if let Some(preauth) = from.and_then(|from| from.preauth.as_ref())
             && !preauth.try_consume()
@@ -493,6 +488,16 @@ impl Peer for PeerGrpcService {
                 "only one join request is allowed per connection: connect again",
             ));
         }
+        // An unreadable key file is reported by the handler.
+        let Some(joins) = self
+            .joins
+            .clone()
+            .filter(|it| it.can_sign().unwrap_or(true))
+        else {
+            return Err(Status::unavailable(
+                "this member cannot sign certificates: try another member",
+            ));
+        };
         let raft = self.raft.clone();
         let decoded = convert::decode_frame(request.get_ref())?;
         let response = tokio::spawn(async move { joins.handle_request(&raft, decoded).await });
