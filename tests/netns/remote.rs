@@ -22,6 +22,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "remote::short_interruption_causes_no_fencing",
         short_interruption_causes_no_fencing,
     ),
+    (
+        "remote::survives_a_host_that_cannot_be_fenced",
+        survives_a_host_that_cannot_be_fenced,
+    ),
     ("remote::dead_node_is_fenced_once", dead_node_is_fenced_once),
     (
         "remote::guest_node_in_a_virtual_machine",
@@ -316,6 +320,55 @@ fn dead_node_is_fenced_once() {
             &["stonith_admin", "--history", REMOTE, "--output-as=xml"],
         );
         assert_eq!(history.matches("<fence_event ").count(), 1, "{history}");
+    });
+}
+
+/// The connection moves while its former host is still up, which must not report a failure.
+fn survives_a_host_that_cannot_be_fenced() {
+    on_stage(|stage| {
+        let on_host2 = "primitive fatal ocf:systole:Dummy op monitor interval=1s on-fail=fence\n\
+                        location fatal-home fatal inf: host2\n\
+                        location connection-home host4 5: host2\n";
+        stage.load(true, &format!("{CONNECTION}{on_host2}"));
+        let crm = |line: &str| {
+            let args: Vec<&str> = line.split(' ').collect();
+            stage.cluster.crm_on_any_host(&args).unwrap()
+        };
+        crm("resource param power set pcmk_host_list host4");
+        crm("resource param power set pcmk_host_check static-list");
+        crm("cluster wait 60");
+        stage.await_place(REMOTE, "host2");
+        stage.await_place("d", REMOTE);
+        let started_at = || {
+            stage
+                .state("d", REMOTE)
+                .metadata()
+                .unwrap()
+                .modified()
+                .unwrap()
+        };
+        let before = started_at();
+
+        std::fs::remove_file(stage.state("fatal", "host2")).unwrap();
+        let only_elsewhere = || {
+            let places = stage.tool("host1", &["crm_resource", "--locate", "-r", REMOTE]);
+            places.contains("is running on") && !places.contains("host2")
+        };
+        let moved = stage
+            .cluster
+            .wait("the connection to move", 60_000, only_elsewhere);
+        assert!(moved.is_ok(), "{}", stage.status());
+
+        crm("resource cleanup fatal");
+        stage.await_place("fatal", "host2");
+        crm("cluster wait 60");
+        assert_eq!(started_at(), before, "the resource must not be restarted");
+        stage.recovers("d", REMOTE);
+        let log = stage.lab.switch_log();
+        assert!(
+            !log.iter().any(|(_, line)| line.contains(REMOTE)),
+            "{log:?}"
+        );
     });
 }
 
