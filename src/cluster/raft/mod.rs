@@ -23,6 +23,7 @@ mod handle;
 mod history;
 mod initial_state;
 mod instance;
+mod join;
 mod join_tokens;
 mod level_upgrade;
 mod liveness;

@@ -4,31 +4,14 @@
 //! much later. The log entry that admits the member therefore also records it as cleanly shut down.
 //! Below level 3, the member that handles the join makes a separate write, as older releases expect.
 
-use super::handle::Raft;
 use super::state::State;
-use super::types::{Error, Level, Member};
+use super::types::{Level, Member};
 use crate::cib::status::node_state::{NodeIdentity, never_started_command};
 use crate::cib::{Command, Op};
 use crate::terms::NodeId;
 
-impl Raft {
-    /// Records a member that has just joined as cleanly shut down, unless it has a `node_state`. The
-    /// member must not have its certificate yet: that proves that it has run nothing.
-    ///
-    /// # Errors
-    /// Fails if the cluster has no leader.
-    #[doc(hidden)]
-    pub async fn record_new_member(&self, id: NodeId, now_s: i64) -> Result<(), Error> {
-        let state = self.barrier().await?;
-        if let Some(command) = separate_status_command(&state, id) {
-            // The write is rejected if the coordinator has created the entry first.
-            self.propose(command.at(now_s)).await?;
-        }
-        Ok(())
-    }
-}
-
-fn separate_status_command(state: &State, id: NodeId) -> Option<Command> {
+/// Returns the write that follows a join below level 3. It fails if the member has a `node_state`.
+pub(super) fn separate_status_command(state: &State, id: NodeId) -> Option<Command> {
     let member = state
         .members
         .get(&id)
