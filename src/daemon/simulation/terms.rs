@@ -33,7 +33,7 @@ impl World {
     pub(super) fn check_term_after_restart(&mut self, n: usize, term: u64) {
         let (node, now) = (&self.nodes[n], self.now);
         let before = self.checks.terms.voted.get(&n).copied().unwrap_or(0);
-        self.checks.terms.restarted_in = self.checks.terms.restarted_in.max(term);
+        self.checks.terms.candidate_term = self.checks.terms.candidate_term.max(term);
         if term < before {
             self.checks.record_violation(format!(
                 "S7: {} restarts in term {term} at {now}, after it voted in term {before}",
@@ -52,12 +52,16 @@ impl World {
         let terms = &mut self.checks.terms;
         let before = terms.leaders.range(..term).next_back();
         // A candidate that returns with a newer term deposes any leader.
-        let before = before.filter(|(term, _)| **term >= terms.restarted_in);
+        let before = before.filter(|(term, _)| **term >= terms.candidate_term);
         let before = before.map(|(_, leader)| *leader);
         let led_at = before.and_then(|before| terms.led_at.get(&before).copied());
         let new = !terms.leaders.contains_key(&term);
         let leader = *terms.leaders.entry(term).or_insert(n);
         terms.led_at.insert(n, self.now);
+        if new {
+            let known = self.nodes.iter().map(|it| it.view.term);
+            terms.candidate_term = known.fold(terms.candidate_term, u64::max);
+        }
         if leader != n {
             self.checks.record_violation(format!(
                 "S7: h{} and h{} both lead in term {term}",

@@ -30,8 +30,8 @@ pub(in crate::simulation) struct TermHistory {
     pub(super) leaders: BTreeMap<u64, usize>,
     /// The newest term in which each node has sent a vote.
     pub(super) voted: BTreeMap<usize, u64>,
-    /// The newest term with which a node has restarted.
-    pub(super) restarted_in: u64,
+    /// The newest term with which a node has restarted, or that a node had when a leader was elected.
+    pub(super) candidate_term: u64,
     /// The term of the last request to run a fence device, by delegate and target.
     pub(super) delegated: BTreeMap<(usize, usize), u64>,
     /// When each node was last the leader.
