@@ -41,6 +41,8 @@ impl World {
             let has_contact = match node.standing {
                 Standing::Spare | Standing::Removed => continue,
                 Standing::Member => node.is_running(now) && self.reaches_majority(n),
+                // The loss of one member of a quiet cluster must not affect a remote node.
+                Standing::Remote if self.lost_node.is_some() => node.is_running(now),
                 // The connection may be on any member.
                 Standing::Remote => {
                     node.is_running(now)

@@ -10,9 +10,10 @@ pub(super) use self::state::{FaultMix, Faults};
 use super::fencing::FenceDeviceBehavior;
 use super::guard::{MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
 use super::node::{LEASE_TIMING, Standing};
+use super::requests;
 use super::scenario::Takeover;
 use super::shutdown::DaemonExit;
-use super::workload::Fencing;
+use super::workload::{Fencing, REMOTE_NODE};
 use super::world::{SimEvent, World};
 use crate::presence::LONGEST_LEASE_MS;
 use crate::raft::{self, simulated};
@@ -474,12 +475,21 @@ impl World {
         let limit_ms = RECOVERY_LIMIT_MS + self.stop_allowance_ms();
         self.lost_node = Some((n, self.now + limit_ms));
         self.begin_settled_burst();
+        let mut within_ms = 300;
         if self.scenario.more == 0 && self.runs_resources(n) && self.one_in(2) {
             let by = self.random.pick(&members);
             self.checks.burst.has_moved_services = true;
-            self.client_write(by, super::requests::set_permanent_standby(n));
+            let mut request = requests::set_permanent_standby(n);
+            if self.workload.has_remote {
+                // The node is lost as the source or the target of the connection's migration.
+                within_ms = 80;
+                if !self.holds_connection(n) {
+                    request = requests::move_resource(REMOTE_NODE, n);
+                }
+            }
+            self.client_write(by, request);
         }
-        let at = self.now + self.random_below(300);
+        let at = self.now + self.random_below(within_ms);
         self.schedule_at(at, SimEvent::Lost(n));
     }
 }

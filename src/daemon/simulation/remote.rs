@@ -40,6 +40,10 @@ impl World {
         self.schedule_daemon_event(n, after, event);
     }
 
+    pub(super) fn holds_connection(&self, n: usize) -> bool {
+        self.nodes[n].daemon.remote.machine.established().is_some()
+    }
+
     /// Sends a message over a member's connection. Returns false if it has none.
     pub(super) fn send_to_remote(&mut self, n: usize, message: ToRemote) -> bool {
         let end = &self.nodes[n].daemon.remote;
