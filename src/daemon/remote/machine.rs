@@ -214,6 +214,11 @@ impl Machine {
                 effects.push(Effect::DeleteHistory);
                 return;
             }
+            // After the probe, a monitor for the stopped role may follow.
+            State::Replaced => {
+                self.state = State::Idle;
+                Outcome::done(OcfExit::NOT_RUNNING.0)
+            }
             _ => Outcome::done(OcfExit::NOT_RUNNING.0),
         };
         effects.push(Effect::Complete(task.run, outcome));
@@ -565,6 +570,7 @@ mod tests {
             ["complete 3 0 0", "delete history"]
         );
         assert_eq!(deposed.step(task(4, "monitor", false)), ["complete 4 0 7"]);
+        assert_eq!(deposed.step(task(5, "monitor", true)), ["complete 5 0 7"]);
     }
 
     #[test]
