@@ -150,6 +150,9 @@ impl ActionScheduler<'_> {
             } else if now.next_role == Role::Promoted {
                 steps.need_promote = true;
             }
+        } else if self.is_reconnecting(rsc) {
+            self.cause = Some(Cause::Interrupted);
+            steps.need_stop = true;
         } else if now.blocked {
             self.cause = Some(Cause::Recovery { rsc });
             steps.need_stop = true;

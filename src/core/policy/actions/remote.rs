@@ -54,7 +54,10 @@ impl ActionScheduler<'_> {
         let Some(host) = host else {
             return ConnectionState::Unknown;
         };
-        if !self.plan.now.clean(host) || now.failed && !facts.options.fencing_enabled {
+        if !self.plan.now.clean(host)
+            || self.is_reconnecting(rsc)
+            || now.failed && !facts.options.fencing_enabled
+        {
             return ConnectionState::Resting;
         }
         if facts.rscs[rsc].active.len() > 1
@@ -64,6 +67,13 @@ impl ActionScheduler<'_> {
             return ConnectionState::Resting;
         }
         ConnectionState::Alive
+    }
+
+    /// Whether this is a connection that must restart because its migration was interrupted.
+    /// rules/input §24.1
+    pub(super) fn is_reconnecting(&self, rsc: RscIdx) -> bool {
+        let flags = &self.facts.rscs[rsc].flags;
+        flags.connection && flags.stop_required && !flags.failed
     }
 
     /// Orders all actions on remote and guest nodes relative to their connections.

@@ -97,10 +97,26 @@ pub(super) fn migrate_to_succeeded(
         if let Some(source) = source {
             facts.rscs[rsc].partial_source = Some(source);
             facts.rscs[rsc].partial_target = Some(target);
+        } else if is_remote_connection(facts, rsc) {
+            reconnect(facts, rsc);
         }
     } else if !source_moved_on {
-        abort_migration(facts, rsc);
+        match is_remote_connection(facts, rsc) {
+            true => reconnect(facts, rsc),
+            false => abort_migration(facts, rsc),
+        }
     }
+}
+
+fn is_remote_connection(facts: &Facts, rsc: RscIdx) -> bool {
+    facts.rscs[rsc].flags.connection && facts.rscs[rsc].launcher.is_none()
+}
+
+/// Restarts a connection without marking it as failed, which would get its remote node fenced.
+fn reconnect(facts: &mut Facts, rsc: RscIdx) {
+    let flags = &mut facts.rscs[rsc].flags;
+    flags.stop_required = true;
+    flags.migratable = false;
 }
 
 fn abort_migration(facts: &mut Facts, rsc: RscIdx) {

@@ -157,7 +157,7 @@ pub struct ResourceFlags {
     pub blocked: bool,
     /// A failure is recorded (rules/input §23.2).
     pub failed: bool,
-    /// The failure requires a stop (rules/input §23.2).
+    /// A failure or an interrupted migration requires a stop (rules/input §23.2, §24.1).
     pub stop_required: bool,
     /// Its failure is configured to be ignored (rules/input §22.6).
     pub failure_ignored: bool,
