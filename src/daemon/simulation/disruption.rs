@@ -8,6 +8,8 @@ use super::node::Standing;
 use super::remote::CONNECTION_LOSS_TIMEOUT_MS;
 use super::workload::ServiceKind;
 use super::world::World;
+use crate::clock::input_at;
+use crate::policy::facts;
 
 /// Interruptions that are less than this far apart count as one.
 const RECOVERY_GAP_MS: u64 = 1_000;
@@ -41,13 +43,10 @@ impl World {
             let has_contact = match node.standing {
                 Standing::Spare | Standing::Removed => continue,
                 Standing::Member => node.is_running(now) && self.reaches_majority(n),
-                // The loss of one member of a quiet cluster must not affect a remote node.
-                Standing::Remote if self.lost_node.is_some() => node.is_running(now),
-                // The connection may be on any member.
+                // The connection may be on any member. If that member goes down, another reconnects.
                 Standing::Remote => {
                     node.is_running(now)
-                        && self.checks.burst.disturbed.is_empty()
-                        && (self.surviving_members())
+                        && (self.surviving_members().filter(|it| it.up))
                             .all(|it| it.is_running(now) && self.is_linked(it.id.0 as usize - 1, n))
                 }
             };
@@ -75,6 +74,21 @@ impl World {
         }
     }
 
+    /// Marks a remote node as lost if, in the CIB of coordinator `n`, no member may connect to it.
+    pub(super) fn track_unhosted_remote(&mut self, n: usize, remote: usize) {
+        let facts = facts::read(self.nodes[n].cib().root(), &input_at(self.wall_s()));
+        let may_host = |m: usize| {
+            let node = facts.node_by_name(self.nodes[m].name.as_str());
+            node.map(|it| &facts.nodes[it]).is_some_and(|it| {
+                let is_excluded = it.standby || it.maintenance || it.shutdown;
+                it.online && !it.unclean && (!is_excluded || self.holds_connection(m))
+            })
+        };
+        if !self.other_nodes(remote).into_iter().any(may_host) {
+            self.checks.burst.disturb(remote);
+        }
+    }
+
     /// Checks that a node has been disturbed, because of `what` now happens to it.
     pub(super) fn check_needless_fencing(&mut self, n: usize, what: &str) {
         if !self.checks.burst.is_disturbed(n) {
@@ -90,7 +104,9 @@ impl World {
         let Some(service) = self.workload.services.get(rsc) else {
             return;
         };
-        let depends_on_others = service.is_tied || service.kind == ServiceKind::Promotable;
+        let depends_on_others = service.is_tied
+            || self.nodes[n].is_remote() && self.lost_node.is_none()
+            || service.kind == ServiceKind::Promotable;
         let has_reason = burst.has_moved_services
             || burst.is_disturbed(n)
             || depends_on_others && !burst.is_undisturbed()

@@ -250,6 +250,9 @@ impl World {
         let Some(victim) = self.nodes.iter().position(|m| m.name == *target) else {
             return;
         };
+        if self.nodes[victim].is_remote() {
+            self.track_unhosted_remote(n, victim);
+        }
         let recorded = self.recorded_incarnation(n, victim);
         (self.checks.terms.fencing_requested).insert((n, victim), recorded);
         let reported = self.checks.terms.reported_dead.get(&(n, victim)).copied();
