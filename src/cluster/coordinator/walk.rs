@@ -167,9 +167,7 @@ impl GraphExecution {
             if is_aborted && !marks_completion(&synapse.action) {
                 return false;
             }
-            if synapse.action.task == Verb::Promote && self.has_pending_probe(&synapse.action)
-                || activates_any_of(held, &synapse.action)
-            {
+            if self.awaits_probe(&synapse.action) || activates_any_of(held, &synapse.action) {
                 return false;
             }
             let exempt_verbs = [Verb::Stop, Verb::Demote, Verb::Notify];
@@ -219,16 +217,22 @@ impl GraphExecution {
             .map(|candidate| &self.graph.synapses[candidate.synapse].action)
     }
 
-    /// Whether a probe of any instance of this resource is in flight or ready. A promotion must
-    /// wait for these probes, because they may find an instance that is still promoted from before
-    /// a daemon restart. The graph does not enforce this wait: it orders a probe only before the
-    /// start of the same instance.
-    fn has_pending_probe(&self, action: &Action) -> bool {
-        let base = |a: &Action| a.rsc.as_ref().map(|rsc| rsc.id.base().to_owned());
-        let resource = base(action);
-        self.ready_actions()
-            .chain(self.in_flight())
-            .any(|a| a.task == Verb::Monitor && a.interval_ms() == 0 && base(a) == resource)
+    /// Whether the action must wait for a probe that is in flight or ready, although the graph does
+    /// not order them.
+    ///
+    /// - A promotion waits for all instances, because one may still be promoted from before a daemon
+    ///   restart.
+    /// - The fencing of a remote node waits for its connection, which may be up after a refresh.
+    fn awaits_probe(&self, action: &Action) -> bool {
+        let resource = match (&action.task, &action.rsc, &action.node) {
+            (Task::Resource(Verb::Promote), Some(rsc), _) => rsc.id.base(),
+            // A remote node has the id of its connection.
+            (Task::Fence, _, Some(node)) if action.kind == ActionKind::Cluster => &*node.uuid,
+            _ => return false,
+        };
+        let open = self.ready_actions().chain(self.in_flight());
+        let mut probes = open.filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
+        probes.any(|it| it.rsc.as_ref().is_some_and(|rsc| rsc.id.base() == resource))
     }
 
     fn is_node_full(&self, synapse: usize, limits: &ConcurrencyLimits) -> bool {

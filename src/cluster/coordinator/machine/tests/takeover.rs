@@ -499,6 +499,26 @@ fn shutdown_waits_for_the_probes_of_its_node() {
     }
 }
 
+/// After a refresh, the policy takes a connection that is about to be stopped for lost.
+#[test]
+fn fencing_of_a_remote_node_waits_for_the_probe_of_its_connection() {
+    for (rc, fencings) in [(0, 0), (7, 1)] {
+        let mut w = World::new(&[("stonith-enabled", "true")]);
+        w.lead();
+        let mut probe = run(1, "monitor", 2, &[]);
+        let expected = ("CRM_meta_op_target_rc".into(), "7".into());
+        probe.action.attributes.push(expected);
+        let mut fence = synapse(2, ActionKind::Cluster, "stonith", 2, &[]);
+        let (name, uuid) = ("vip".into(), "vip".into());
+        fence.action.node = Some(NodeRef { name, uuid });
+        w.plan(vec![probe, fence]);
+        assert!(w.fenced.is_empty());
+        let probe = w.commands.remove(0);
+        w.result(&probe, rc);
+        assert_eq!(w.fenced.len(), fencings);
+    }
+}
+
 /// After a refresh, the policy plans to restart what depends on the resource without history.
 #[test]
 fn stops_wait_for_the_probe_of_an_owned_resource() {
