@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use rustix::process::Signal;
 use systole::clock::boot_us;
 use systole::demo::cluster::Cluster;
 use systole::demo::lab::{Job, Lab, LabConfig};
@@ -25,6 +26,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
         "remote::survives_a_host_that_cannot_be_fenced",
         survives_a_host_that_cannot_be_fenced,
+    ),
+    (
+        "remote::survives_maintenance_of_all_members",
+        survives_maintenance_of_all_members,
     ),
     ("remote::dead_node_is_fenced_once", dead_node_is_fenced_once),
     (
@@ -97,6 +102,19 @@ impl Stage<'_> {
             output.out, output.err
         );
         output.out
+    }
+
+    fn crm(&self, line: &str) {
+        let args: Vec<&str> = line.split(' ').collect();
+        self.cluster.crm_on_any_host(&args).unwrap();
+    }
+
+    fn assert_never_fenced(&self) {
+        let log = self.lab.switch_log();
+        assert!(
+            !log.iter().any(|(_, line)| line.contains(REMOTE)),
+            "{log:?}"
+        );
     }
 
     fn program(&self) -> String {
@@ -330,13 +348,9 @@ fn survives_a_host_that_cannot_be_fenced() {
                         location fatal-home fatal inf: host2\n\
                         location connection-home host4 5: host2\n";
         stage.load(true, &format!("{CONNECTION}{on_host2}"));
-        let crm = |line: &str| {
-            let args: Vec<&str> = line.split(' ').collect();
-            stage.cluster.crm_on_any_host(&args).unwrap()
-        };
-        crm("resource param power set pcmk_host_list host4");
-        crm("resource param power set pcmk_host_check static-list");
-        crm("cluster wait 60");
+        stage.crm("resource param power set pcmk_host_list host4");
+        stage.crm("resource param power set pcmk_host_check static-list");
+        stage.crm("cluster wait 60");
         stage.await_place(REMOTE, "host2");
         stage.await_place("d", REMOTE);
         let started_at = || {
@@ -359,16 +373,47 @@ fn survives_a_host_that_cannot_be_fenced() {
             .wait("the connection to move", 60_000, only_elsewhere);
         assert!(moved.is_ok(), "{}", stage.status());
 
-        crm("resource cleanup fatal");
+        stage.crm("resource cleanup fatal");
         stage.await_place("fatal", "host2");
-        crm("cluster wait 60");
+        stage.crm("cluster wait 60");
         assert_eq!(started_at(), before, "the resource must not be restarted");
         stage.recovers("d", REMOTE);
-        let log = stage.lab.switch_log();
-        assert!(
-            !log.iter().any(|(_, line)| line.contains(REMOTE)),
-            "{log:?}"
-        );
+        stage.assert_never_fenced();
+    });
+}
+
+/// A refresh and a daemon restart leave the connection stopped, and no member may start it.
+// rules/input §18.6
+fn survives_maintenance_of_all_members() {
+    on_stage(|stage| {
+        stage.load(true, CONNECTION);
+        stage.await_place("d", REMOTE);
+        let host = stage.place(REMOTE).unwrap();
+        for member in MEMBERS {
+            stage.crm(&format!("-w node maintenance {member}"));
+        }
+        stage.crm("-w resource refresh host4");
+        stage.assert_never_fenced();
+
+        let daemon = stage.cluster.daemon(&host).unwrap();
+        stage.cluster.signal_daemon(&host, Signal::USR2).unwrap();
+        stage
+            .lab
+            .wait_for_exit(&daemon, Duration::from_secs(30))
+            .unwrap();
+        stage.cluster.start_daemon(&host).unwrap();
+        let closed = || !stage.status().is_empty() && stage.place(REMOTE).is_none();
+        stage
+            .cluster
+            .wait("the connection to end", 60_000, closed)
+            .unwrap();
+        stage.crm("cluster wait 60");
+        stage.assert_never_fenced();
+
+        stage.crm(&format!("-w node ready {host}"));
+        stage.await_place(REMOTE, &host);
+        stage.recovers("d", REMOTE);
+        stage.assert_never_fenced();
     });
 }
 
@@ -380,11 +425,7 @@ fn short_interruption_causes_no_fencing() {
         std::thread::sleep(Duration::from_secs(4));
         stage.lab.heal(REMOTE).unwrap();
         std::thread::sleep(Duration::from_secs(8));
-        let log = stage.lab.switch_log();
-        assert!(
-            !log.iter().any(|(_, line)| line.contains(REMOTE)),
-            "{log:?}"
-        );
+        stage.assert_never_fenced();
         assert!(stage.lab.is_on(REMOTE));
         stage.recovers("d", REMOTE);
     });

@@ -4,7 +4,7 @@
 use super::node::Node;
 use super::options::QuorumPolicy;
 use super::{Facts, Ticket};
-use crate::cib::status::node_state::PROBE_ALL;
+use crate::cib::status::node_state::{CONNECTION_HOST, PROBE_ALL};
 use crate::policy::causes::Cause;
 use crate::policy::index::NodeIdx;
 use crate::policy::nvtable::{NvTable, Str};
@@ -255,6 +255,18 @@ pub(super) fn determine_remote_online(facts: &mut Facts, at: NodeIdx) {
     }
 }
 
+/// Whether a remote node's connection ended, without a stop or a failure, on a member that is in
+/// maintenance. A restart of that member's daemon does this. // rules/input §18.6
+fn ended_in_maintenance(facts: &Facts, at: NodeIdx, state: &Element) -> bool {
+    let connection = facts.nodes[at].connection.map(|it| &facts.rscs[it]);
+    let host = state
+        .get(CONNECTION_HOST)
+        .and_then(|name| facts.node_by_name(name));
+    connection.is_some_and(|it| it.active.is_empty() && !it.flags.failed)
+        && state.get("in_ccm").is_some_and(|since| since != "0")
+        && host.is_some_and(|host| facts.nodes[host].maintenance)
+}
+
 /// Reads the attributes of a remote or guest node when its history is read. // rules/input §18.6
 pub(super) fn read_remote_attributes(
     facts: &mut Facts,
@@ -276,7 +288,8 @@ pub(super) fn read_remote_attributes(
     let remote = facts.is_remote(at);
     let unmanaged = facts.nodes[at]
         .connection
-        .is_some_and(|connection| !facts.rscs[connection].flags.managed);
+        .is_some_and(|connection| !facts.rscs[connection].flags.managed)
+        || remote && ended_in_maintenance(facts, at, element);
     let fencing = facts.options.fencing_enabled;
     let node = &mut facts.nodes[at];
     node.shutdown |= node
