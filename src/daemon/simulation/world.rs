@@ -346,7 +346,7 @@ impl World {
                     {
                         self.lose_node_permanently();
                     } else if !waits || self.now >= self.settle_deadline() {
-                        return violation;
+                        return violation.inspect(|_| self.show_status());
                     }
                     quiet_since = None;
                 }
