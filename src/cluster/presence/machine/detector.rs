@@ -137,24 +137,23 @@ impl Machine {
                 (
                     self.confirmed_peer_state(now, id, verdict, last_reported),
                     advertised_policy.pledge,
-                    advertised_policy.startup,
+                    tracker.map(|it| it.startup).unwrap_or_default(),
                 )
             };
-            if let Some(state) = state.filter(|state| last_reported != Some(*state)) {
-                if !is_unresponsive(state) {
+            // A node that joined below cluster level 2 (quorum leases) reports its startup only
+            // later. The state always follows, to name the incarnation that the startup describes.
+            let is_alive = matches!(state, Some(PeerState::Alive { .. }));
+            let has_new_startup =
+                is_alive && detector.startups.insert(id, startup).unwrap_or_default() != startup;
+            if has_new_startup {
+                effects.push(Effect::Startup(id, startup));
+            }
+            if let Some(state) = state.filter(|it| has_new_startup || last_reported != Some(*it)) {
+                if is_alive {
                     detector.powered_off.remove(&id);
-                    if detector.startups.insert(id, startup).unwrap_or_default() != startup {
-                        effects.push(Effect::Startup(id, startup));
-                    }
                 }
                 detector.reported.insert(id, state);
                 effects.push(Effect::Peer(id, state));
-            }
-            // A node that joined below cluster level 2 (quorum leases) reports its startup
-            // information only later.
-            let is_alive = matches!(state, Some(PeerState::Alive { .. }));
-            if is_alive && detector.startups.insert(id, startup).unwrap_or_default() != startup {
-                effects.push(Effect::Startup(id, startup));
             }
             if let Some(expiry_policy) = expiry_policy
                 .filter(|expiry_policy| detector.policies.get(&id) != Some(expiry_policy))

@@ -75,6 +75,8 @@ pub(super) struct PeerTracker {
     /// Time and incarnation of the last heartbeat. Updated only while the peer is known to receive
     /// our responses.
     pub(super) last_heard: Option<(Mono, u64)>,
+    /// How the incarnation in `last_heard` began. `advertised` may describe another incarnation.
+    pub(super) startup: Startup,
     /// The newest term in the peer's heartbeats.
     pub(super) term: Term,
     /// Send time of the newest response known to have arrived.
@@ -512,6 +514,7 @@ impl Machine {
             let hears_us = |at: Mono| now.since(at) <= timeout_ms;
             if tracker.last_delivered.is_some_and(hears_us) {
                 tracker.last_heard = Some((now, heartbeat.life));
+                tracker.startup = heartbeat.word.startup;
                 self.daemon_exits.remove(&node);
                 self.quorum.refusals.clear_refusals(node);
                 self.quorum.renewals.clear_refusals(node);
@@ -636,7 +639,13 @@ impl Machine {
             }
             if let Some((policy, ago_ms)) = refusal.said {
                 let tracker = self.quorum.peers.entry(refusal.node).or_default();
-                tracker.update_policy(policy, now.minus(ago_ms));
+                // The response may have been delayed. It replaces what this leader has heard from
+                // the node itself only if it is certainly newer.
+                let is_heard = tracker
+                    .last_heard
+                    .is_some_and(|(at, _)| at >= detector.since);
+                let answered_at = if is_heard { sent_at } else { now };
+                tracker.update_policy(policy, answered_at.minus(ago_ms));
             }
         }
     }

@@ -321,3 +321,36 @@ fn non_voting_leader_suspects_no_peer() {
         (None, None)
     );
 }
+
+/// A wrong boot id would make the next daemon restart look like a reboot, which releases resources.
+#[test]
+fn delayed_refusal_does_not_replace_what_the_node_itself_reported() {
+    let mut w = settled();
+    let startup = |boot| Startup {
+        boot,
+        resumed: false,
+    };
+    let (number, _) = *w.nodes[0].sent_heartbeats.back().expect("a heartbeat");
+    w.step(2, Event::Startup(startup(2)));
+    w.run(300);
+    let advertised = |w: &World| w.nodes[0].quorum.peers[&NodeId(2)].advertised;
+    let before = advertised(&w);
+    let mut outdated = before.expect("node 2 was heard").0;
+    outdated.startup = startup(1);
+    let refusal = crate::presence::types::LeaseRefusal {
+        node: NodeId(2),
+        ends_in_ms: 0,
+        said: Some((outdated, 0)),
+        renewed_ago_ms: None,
+    };
+    let response = crate::presence::types::VoterResponse {
+        number,
+        refusals: vec![refusal],
+        ..Default::default()
+    };
+    w.nodes[0].on_voter_response(w.now, NodeId(3), &response);
+    w.step(1, Event::Tick);
+    assert_eq!(advertised(&w), before);
+    assert!(w.when(1, &Effect::Startup(NodeId(2), startup(2))).is_some());
+    assert_eq!(w.when(1, &Effect::Startup(NodeId(2), startup(1))), None);
+}
