@@ -12,7 +12,9 @@ use super::machine::Machine;
 use super::types::{
     AttemptId, ConnectionTask, Effect, Event, ForwardedRequest, RemoteEndpoint, RemoteReports,
 };
-use super::write::{ConnectionWriter, delete_history_event, disconnect_command, recorded_stamp};
+use super::write::{
+    ConnectionWriter, WriterLock, delete_history_event, disconnect_command, recorded_stamp,
+};
 use crate::attributes;
 use crate::certificates::CertificateManager;
 use crate::cib;
@@ -123,6 +125,7 @@ impl RemoteConnections {
 struct RemoteConnection {
     machine: Machine,
     connection: Option<OpenConnection>,
+    writer_lock: WriterLock,
 }
 
 struct OpenConnection {
@@ -562,25 +565,21 @@ impl Driver {
         let (reports, inbox) = mpsc::unbounded_channel();
         connection.reports = Some(reports);
         let notifier = self.settings.notifier.clone();
-        let mut writer = ConnectionWriter {
+        let lock = Arc::clone(&remote.writer_lock);
+        let writer = ConnectionWriter {
             raft: self.settings.raft.clone(),
             notify_not_executed: Box::new(move |key, why| notifier.notify_not_executed(key, why)),
             highest_term: Arc::clone(&self.settings.highest_term),
             host: self.settings.name.clone(),
             node: NodeName::from(rsc.as_str()),
-            attempt,
             stamp,
             sender: connection.out.clone(),
             isolations: self.isolations.subscribe(),
         };
         let (inputs, rsc) = (self.inputs.clone(), rsc.clone());
         tokio::spawn(async move {
-            let recorded = writer.record_connect(incarnation).await;
-            let is_recorded = recorded.is_ok();
-            let _ = inputs.send(Input::Recorded(rsc.clone(), attempt, recorded));
-            if is_recorded {
-                let attempt = writer.attempt;
-                let why = writer.serve(inbox).await;
+            let on_recorded = |it| drop(inputs.send(Input::Recorded(rsc.clone(), attempt, it)));
+            if let Some(why) = writer.run(lock, incarnation, inbox, on_recorded).await {
                 let _ = inputs.send(Input::Broken(rsc, attempt, why));
             }
         });

@@ -9,9 +9,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Mutex, mpsc, watch};
 
-use super::types::AttemptId;
 use crate::cib::status::node_state::{
     CONNECTION, CONNECTION_HOST, NodeIdentity, NodeState, PROBE_ALL,
 };
@@ -38,7 +37,6 @@ pub(crate) struct ConnectionWriter {
     pub(crate) host: NodeName,
     /// The remote node.
     pub(crate) node: NodeName,
-    pub(crate) attempt: AttemptId,
     pub(crate) stamp: CommandStamp,
     pub(crate) sender: mpsc::Sender<ToRemote>,
     /// Changes when this member becomes isolated, which makes pending writes obsolete.
@@ -48,10 +46,30 @@ pub(crate) struct ConnectionWriter {
 /// Report batches, each with the highest batch number that it covers.
 pub(crate) type Batches = mpsc::UnboundedReceiver<(u64, Vec<Report>)>;
 
+/// Lets a member's writers for one remote node run one at a time. All attempts of a start have the
+/// same stamp, so the CIB would accept an earlier attempt's results even after the node's reboot.
+pub(crate) type WriterLock = Arc<Mutex<()>>;
+
 impl ConnectionWriter {
+    /// Records the connection, passes the outcome to `on_recorded`, and writes results. Returns why
+    /// a recorded connection has ended.
+    pub(crate) async fn run(
+        mut self,
+        lock: WriterLock,
+        incarnation: u64,
+        inbox: Batches,
+        on_recorded: impl FnOnce(Result<(), String>),
+    ) -> Option<String> {
+        let _exclusive = lock.lock().await;
+        let recorded = self.record_connect(incarnation).await;
+        on_recorded(recorded.clone());
+        recorded.ok()?;
+        Some(self.serve(inbox).await)
+    }
+
     /// Records the connection in the CIB, and queries the outcome of the operations that the CIB
     /// lists as pending.
-    pub(crate) async fn record_connect(&mut self, incarnation: u64) -> Result<(), String> {
+    async fn record_connect(&mut self, incarnation: u64) -> Result<(), String> {
         let state = self.raft.barrier().await.map_err(|e| e.to_string())?;
         let commands =
             connect_commands(&state.cib, &self.node, &self.host, self.stamp, incarnation)?;
@@ -73,7 +91,7 @@ impl ConnectionWriter {
 
     /// Writes results until the connection ends or must be closed. Returns the reason why it
     /// stopped.
-    pub(crate) async fn serve(mut self, mut inbox: Batches) -> String {
+    async fn serve(mut self, mut inbox: Batches) -> String {
         let identity = status_location(&self.node);
         while let Some((number, reports)) = inbox.recv().await {
             let cib = self.raft.local().cib.clone();

@@ -219,9 +219,10 @@ impl World {
             return;
         };
         let (host, isolations) = (node.name.clone(), node.daemon.remote.isolations.subscribe());
+        let lock = node.daemon.remote.writer_lock.clone();
         self.spawn(n, |raft| async move {
             let notifier = mailbox.clone();
-            let mut writer = ConnectionWriter {
+            let writer = ConnectionWriter {
                 highest_term: raft.highest_term(),
                 raft,
                 notify_not_executed: Box::new(move |key, why| {
@@ -229,16 +230,14 @@ impl World {
                 }),
                 host,
                 node: NodeName::from(REMOTE_NODE),
-                attempt,
                 stamp,
                 sender,
                 isolations,
             };
             let event = |event| DaemonEvent::Remote(RemoteEvent::Connection(event));
-            let recorded = writer.record_connect(incarnation).await;
-            mailbox.post(event(Event::Recorded(attempt, recorded.clone())));
-            recorded.ok()?;
-            Some(event(Event::Lost(attempt, writer.serve(inbox).await)))
+            let on_recorded = |it| mailbox.post(event(Event::Recorded(attempt, it)));
+            let why = writer.run(lock, incarnation, inbox, on_recorded).await?;
+            Some(event(Event::Lost(attempt, why)))
         });
     }
 

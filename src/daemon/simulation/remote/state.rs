@@ -6,6 +6,7 @@ use crate::executor::Report;
 use crate::remote::machine::Machine;
 use crate::remote::session::{self, ConnectionId, RemoteSession};
 use crate::remote::types::{AttemptId, Event};
+use crate::remote::write::WriterLock;
 use crate::rpc::{CommandStamp, FromRemote, ToRemote};
 use tokio::sync::{mpsc, watch};
 
@@ -23,6 +24,7 @@ pub(in crate::simulation) enum RemoteEvent {
 #[derive(Default)]
 pub(in crate::simulation) struct RemoteEnd {
     pub(super) machine: Machine,
+    pub(super) writer_lock: WriterLock,
     pub(super) open: Option<OpenConnection>,
     pub(super) isolations: watch::Sender<u64>,
     pub(super) session: Option<RemoteSession>,
