@@ -71,6 +71,8 @@ pub struct Machine {
     reported_peer_loss: Option<u64>,
     /// The count of the last [`Event::PeerRestarts`].
     peer_restarts: u64,
+    /// Two-node mode: the peer was being fenced at the last tick.
+    is_fencing_peer: bool,
     /// Each node's watchdog reset time, as last sent to the fencer.
     watchdogs: BTreeMap<NodeName, u64>,
     /// Each node's incarnation and SBD disks, as last sent to the fencer.
@@ -119,6 +121,7 @@ impl Machine {
             has_fence_protection: false,
             reported_peer_loss: None,
             peer_restarts: 0,
+            is_fencing_peer: false,
             watchdogs: BTreeMap::new(),
             slots: BTreeMap::new(),
             watchdog_ms: 0,

@@ -66,8 +66,6 @@ pub(super) struct TakeoverState {
     is_reloading: bool,
     /// Two-node mode: the peer's power device reports it as off.
     pub(super) peer_is_off: bool,
-    /// Two-node mode: the peer was being fenced at the last tick.
-    is_fencing_peer: bool,
 }
 
 /// State for judging fencing results: operations in progress, and nodes that still renew their
@@ -304,11 +302,8 @@ impl Machine {
     /// during the request's fencing delay, and must not be fenced in that case.
     fn withdraw_obsolete_fencing(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         use crate::raft::TwoNodePhase::{Alone, Deciding, Fencing};
-        let Some(takeover) = &mut self.takeover else {
-            return;
-        };
         let was_fencing =
-            std::mem::replace(&mut takeover.is_fencing_peer, now.two_node == Some(Fencing));
+            std::mem::replace(&mut self.is_fencing_peer, now.two_node == Some(Fencing));
         if was_fencing && !matches!(now.two_node, Some(Fencing | Deciding | Alone)) {
             self.on_peer_returned(effects);
         }

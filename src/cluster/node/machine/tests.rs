@@ -395,9 +395,11 @@ fn two_node_peer_loss_is_reported_to_coordinator_once() {
 
 #[test]
 fn in_two_node_mode_fencing_is_withdrawn_when_the_peer_has_restarted() {
-    let withdraws_after = |phase| {
+    let withdraws_after = |phase, is_level_3| {
         let mut node = Node::new().with_lease();
-        node.step(Event::OwnershipKept);
+        if is_level_3 {
+            node.step(Event::OwnershipKept);
+        }
         let mut tick_in = |phase| {
             node.now.two_node = Some(phase);
             let (active, busy) = (false, false);
@@ -409,8 +411,10 @@ fn in_two_node_mode_fencing_is_withdrawn_when_the_peer_has_restarted() {
         assert!(!tick_in(TwoNodePhase::Fencing));
         tick_in(phase)
     };
-    assert!(withdraws_after(TwoNodePhase::Together));
-    assert!(!withdraws_after(TwoNodePhase::Alone));
+    for is_level_3 in [false, true] {
+        assert!(withdraws_after(TwoNodePhase::Together, is_level_3));
+        assert!(!withdraws_after(TwoNodePhase::Alone, is_level_3));
+    }
 }
 
 #[test]
