@@ -85,6 +85,9 @@ pub(super) fn migrate_to_succeeded(
         }
         return;
     }
+    if is_remote_connection(facts, rsc) && has_reconnected(facts, rsc, node) {
+        return;
+    }
     if target_node.is_some_and(|node| online(&node)) && facts.is_unknown_on(rsc, &target) {
         // The resource will be probed on the target.
         return;
@@ -110,6 +113,28 @@ pub(super) fn migrate_to_succeeded(
 
 fn is_remote_connection(facts: &Facts, rsc: RscIdx) -> bool {
     facts.rscs[rsc].flags.connection && facts.rscs[rsc].launcher.is_none()
+}
+
+/// Whether an online node other than the migration's source holds the connection. A lost source
+/// keeps its `migrate_to` until it is fenced. No times are compared, because clocks may differ.
+fn has_reconnected(facts: &Facts, rsc: RscIdx, source: NodeIdx) -> bool {
+    let source = &facts.nodes[source].name;
+    let mut others = (facts.nodes.iter()).filter(|node| node.online && node.name != *source);
+    others.any(|node| {
+        let ops = facts.recorded_ops(facts.rscs[rsc].id.as_str(), node.name.as_str());
+        let last = (ops.into_iter().filter(changes_placement)).max_by(history::compare_age);
+        last.is_some_and(|op| {
+            matches!(op.task, Verb::Start | Verb::MigrateFrom)
+                && (op.rc, op.status) == (Some(0), Some(0))
+        })
+    })
+}
+
+fn changes_placement(op: &HistoryOp) -> bool {
+    matches!(
+        op.task,
+        Verb::Start | Verb::Stop | Verb::MigrateTo | Verb::MigrateFrom
+    )
 }
 
 /// Restarts a connection without marking it as failed, which would get its remote node fenced.
@@ -242,12 +267,7 @@ impl Facts {
     fn has_non_monitor_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
         self.recorded_ops(self.rscs[rsc].id.as_str(), node)
             .iter()
-            .any(|op| {
-                matches!(
-                    op.task,
-                    Verb::Start | Verb::Stop | Verb::MigrateTo | Verb::MigrateFrom
-                ) && history::compare_age(op, than).is_gt()
-            })
+            .any(|op| changes_placement(op) && history::compare_age(op, than).is_gt())
     }
 
     /// Whether a monitor newer than `than` found the resource stopped on the node. Applies only if
