@@ -82,17 +82,6 @@ fn common_takeover_bugs_are_found() {
     }
 }
 
-/// In this run, the first attempt's results are still unwritten when the second one connects.
-#[test]
-fn remote_node_reboots_between_two_attempts_of_a_connection() {
-    let report = run(2_111_987, Some(GENERATED), 0, true);
-    assert_eq!(report.wrong, None);
-    assert!(
-        format!("{report:?}").contains("Recorded(AttemptId(2), Ok"),
-        "the seed no longer reconnects: choose one that does"
-    );
-}
-
 #[test]
 fn cluster_settles_between_bursts_of_faults() {
     let report = run(1, Some(SCENARIOS[0]), 3, false);

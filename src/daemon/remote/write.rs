@@ -2,7 +2,7 @@
 //! its operation history. The member that holds the connection makes these writes.
 //!
 //! Each write applies only if the node state still contains the connection's stamp
-//! (`CommandStamp`). Once another member has written its own stamp, the previous member's writes
+//! (`CommandStamp`) and the remote node's incarnation. Once a later connection is recorded, writes
 //! that are still in flight have no effect. // ARCHITECTURE.md, promise 4
 
 use std::collections::VecDeque;
@@ -47,7 +47,7 @@ pub(crate) struct ConnectionWriter {
 pub(crate) type Batches = mpsc::UnboundedReceiver<(u64, Vec<Report>)>;
 
 /// Lets a member's writers for one remote node run one at a time. All attempts of a start have the
-/// same stamp, so the CIB would accept an earlier attempt's results even after the node's reboot.
+/// same stamp, so the CIB cannot tell which of them is the latest.
 pub(crate) type WriterLock = Arc<Mutex<()>>;
 
 impl ConnectionWriter {
@@ -64,19 +64,29 @@ impl ConnectionWriter {
         let recorded = self.record_connect(incarnation).await;
         on_recorded(recorded.clone());
         recorded.ok()?;
-        Some(self.serve(inbox).await)
+        Some(self.serve(incarnation, inbox).await)
     }
 
     /// Records the connection in the CIB, and queries the outcome of the operations that the CIB
     /// lists as pending.
     async fn record_connect(&mut self, incarnation: u64) -> Result<(), String> {
-        let state = self.raft.barrier().await.map_err(|e| e.to_string())?;
-        let commands =
-            connect_commands(&state.cib, &self.node, &self.host, self.stamp, incarnation)?;
-        match self.write(Command::transaction(commands)).await {
-            WriteResult::Committed => {}
-            WriteResult::Rejected => return Err("the CIB rejected the connection record".into()),
-            WriteResult::Abandoned => return Err("this node lost contact with the cluster".into()),
+        let mut rejected = None;
+        loop {
+            let state = self.raft.barrier().await.map_err(|e| e.to_string())?;
+            let previous = Some(unchanged_connection_path(&state.cib, &self.node));
+            if previous == rejected {
+                return Err("the CIB rejected the connection record".into());
+            }
+            let commands =
+                connect_commands(&state.cib, &self.node, &self.host, self.stamp, incarnation)?;
+            match self.write(Command::transaction(commands)).await {
+                WriteResult::Committed => break,
+                // An earlier connection's record may have been committed since the read.
+                WriteResult::Rejected => rejected = previous,
+                WriteResult::Abandoned => {
+                    return Err("this node lost contact with the cluster".into());
+                }
+            }
         }
         let term = Term(self.highest_term.load(Ordering::Acquire));
         for (op, key) in pending_operations(&self.raft.local().cib, &self.node) {
@@ -91,7 +101,7 @@ impl ConnectionWriter {
 
     /// Writes results until the connection ends or must be closed. Returns the reason why it
     /// stopped.
-    async fn serve(mut self, mut inbox: Batches) -> String {
+    async fn serve(mut self, incarnation: u64, mut inbox: Batches) -> String {
         let identity = status_location(&self.node);
         while let Some((number, reports)) = inbox.recv().await {
             let cib = self.raft.local().cib.clone();
@@ -103,9 +113,7 @@ impl ConnectionWriter {
                 let Some(command) = batch.command(&cib, None) else {
                     continue;
                 };
-                let parts = [require_current_connection(&self.node, self.stamp), command];
-                let command =
-                    Command::transaction(result_writer::flatten_transactions(parts.into()));
+                let command = result_command(&self.node, self.stamp, incarnation, command);
                 let written = self.write(command).await;
                 if let WriteResult::Rejected = written {
                     match recorded_stamp(&self.raft.local().cib, &self.node) {
@@ -231,7 +239,12 @@ fn connect_commands(
     }
     let existing = find_node_state(cib, node);
     let incarnation = incarnation.to_string();
-    let mut commands = Vec::new();
+    let unchanged = Target::XPath(unchanged_connection_path(cib, node));
+    let mut commands = vec![Command::new(
+        Op::Modify,
+        unchanged,
+        Some(Element::new("status")),
+    )];
     if existing.is_some_and(|state| state.get(INCARNATION_ATTRIBUTE) != Some(incarnation.as_str()))
     {
         for part in ["lrm", "transient_attributes"] {
@@ -263,7 +276,10 @@ fn connect_commands(
 pub(crate) fn disconnect_command(node: &NodeName, stamp: CommandStamp) -> Command {
     let state = status_location(node).element().with("in_ccm", "0");
     let state = Command::modify("status", state).or_create();
-    Command::transaction(vec![require_current_connection(node, stamp), state])
+    Command::transaction(vec![
+        require_attribute(node, CONNECTION, &stamp.to_string()),
+        state,
+    ])
 }
 
 /// Returns the executor event that deletes a connection resource's history on this member.
@@ -272,12 +288,38 @@ pub(crate) fn delete_history_event(rsc: RscId, term: Term) -> Event {
     Event::Command(Box::new(executor::Command::Forget { term, rsc, key }))
 }
 
-/// Returns a command that fails its transaction unless this connection is the current one.
-fn require_current_connection(node: &NodeName, stamp: CommandStamp) -> Command {
+/// Makes a write of results conditional on the connection that they came from.
+fn result_command(
+    node: &NodeName,
+    stamp: CommandStamp,
+    incarnation: u64,
+    write: Command,
+) -> Command {
+    Command::transaction(result_writer::flatten_transactions(vec![
+        require_attribute(node, CONNECTION, &stamp.to_string()),
+        require_attribute(node, INCARNATION_ATTRIBUTE, &incarnation.to_string()),
+        write,
+    ]))
+}
+
+/// Returns an XPath that matches the status section while it records the same connection as `cib`.
+fn unchanged_connection_path(cib: &Cib, node: &NodeName) -> String {
+    let [stamp, incarnation] = [CONNECTION, INCARNATION_ATTRIBUTE].map(|name| {
+        let attribute = format!("node_state[@id={}]/@{name}", literal(node.as_str()));
+        match find_node_state(cib, node).and_then(|state| state.get(name)) {
+            Some(value) => format!("{attribute}={}", literal(value)),
+            None => format!("not({attribute})"),
+        }
+    });
+    format!("/cib/status[{stamp} and {incarnation}]")
+}
+
+/// Returns a command that fails its transaction unless the node state has this attribute value.
+fn require_attribute(node: &NodeName, name: &str, value: &str) -> Command {
     let path = format!(
-        "/cib/status/node_state[@id={} and @{CONNECTION}={}]",
+        "/cib/status/node_state[@id={} and @{name}={}]",
         literal(node.as_str()),
-        literal(&stamp.to_string())
+        literal(value)
     );
     let state = Element::new("node_state").with("id", node.as_str());
     Command::new(Op::Modify, Target::XPath(path), Some(state))
@@ -354,14 +396,7 @@ mod tests {
         let command = batch
             .command(cib, None)
             .expect("the batch needs a CIB write");
-        let parts = vec![
-            require_current_connection(&node(), stamp(transition)),
-            command,
-        ];
-        let applied = apply(
-            cib,
-            &Command::transaction(result_writer::flatten_transactions(parts)),
-        );
+        let applied = apply(cib, &result_command(&node(), stamp(transition), 7, command));
         (applied.cib, applied.answer.is_ok())
     }
 
@@ -384,6 +419,24 @@ mod tests {
         assert_eq!(same.root(), second.root());
         let older = connect_commands(&second, &node(), &NodeName::from("h"), stamp(1), 7);
         assert!(older.is_err(), "{older:?}");
+    }
+
+    #[test]
+    fn results_from_before_a_reboot_are_rejected_despite_the_same_stamp() {
+        let rebooted = connect(&connect(&Cib::empty(), 1, 7), 1, 8);
+        let (_, accepted) = result(&rebooted, 1, samples::result("a_start_0", 0));
+        assert!(!accepted);
+    }
+
+    #[test]
+    fn delayed_connection_record_does_not_replace_a_later_one() {
+        for before in [Cib::empty(), connect(&Cib::empty(), 1, 7)] {
+            let delayed = connect_commands(&before, &node(), &"old".into(), stamp(2), 7);
+            let delayed = Command::transaction(delayed.expect("the stamp is the newest"));
+            for later in [connect(&before, 3, 7), connect(&before, 2, 8)] {
+                assert_eq!(apply(&later, &delayed).cib.root(), later.root());
+            }
+        }
     }
 
     #[test]
