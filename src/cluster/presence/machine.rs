@@ -832,6 +832,7 @@ fn majority_ack_time(
 }
 
 mod detector;
+mod policy_reports;
 mod voter_leases;
 
 pub use voter_leases::QUORUM_LEASE_LEVEL;

@@ -131,9 +131,8 @@ impl Machine {
                 }
                 let tracker = self.quorum.peers.get(&id);
                 let advertised_policy = tracker
-                    .and_then(|tracker| tracker.advertised)
-                    .unwrap_or_default()
-                    .0;
+                    .and_then(|tracker| tracker.advertised.current())
+                    .unwrap_or_default();
                 (
                     self.confirmed_peer_state(now, id, verdict, last_reported),
                     advertised_policy.pledge,
@@ -307,9 +306,9 @@ impl Machine {
             .quorum
             .peers
             .get(&id)
-            .and_then(|tracker| tracker.advertised);
+            .and_then(|tracker| tracker.advertised.current());
         self.loss_ms
-            .max(advertised.map_or(0, |(policy, _)| policy.loss_ms))
+            .max(advertised.map_or(0, |policy| policy.loss_ms))
     }
 
     /// Returns a peer's suspicion timeout. If the peer's daemon exited but its machine is still up,
@@ -353,8 +352,8 @@ impl Machine {
                 .quorum
                 .peers
                 .get(&node)
-                .and_then(|tracker| tracker.advertised);
-            let drift_ms = advertised.map_or(0, |(policy, _)| policy.drift_ms);
+                .and_then(|tracker| tracker.advertised.current());
+            let drift_ms = advertised.map_or(0, |policy| policy.drift_ms);
             let drift_ms = drift_ms.max(self.timing.drift_ms);
             let renewals = &self.quorum.renewals;
             let renewed =

@@ -2,6 +2,7 @@
 //! knows which nodes are alive and how long they have been silent, whichever node leads. A new
 //! leader starts with what it observed as a voter.
 
+use super::policy_reports::{PolicyReport, PolicyReports};
 use super::*;
 use crate::presence::quorum_lease::support::UnrefusedPeriods;
 use crate::presence::types::{
@@ -83,9 +84,8 @@ pub(super) struct PeerTracker {
     pub(super) last_delivered: Option<Mono>,
     /// Recently answered heartbeats.
     pub(super) replies: VecDeque<(u64, Mono)>,
-    /// The peer's lease-expiry policy and the time at which the peer reported it. The report came
-    /// either directly or through another voter.
-    pub(super) advertised: Option<(AdvertisedPolicy, Mono)>,
+    /// The peer's lease-expiry policy, as received directly and through other voters.
+    pub(super) advertised: PolicyReports,
     /// An incarnation of the peer that is proven dead.
     pub(super) dead_incarnation: Option<u64>,
     /// When this voter last made the peer a promise.
@@ -118,7 +118,7 @@ impl PeerTracker {
     /// Returns how long the node needs to stop its resources after its lease expires.
     pub(super) fn stop_duration_ms(&self, timing: &Timing) -> u64 {
         let own = timing.drift_ms + timing.stop_deadline_ms;
-        let advertised = self.advertised.map_or(0, |(policy, _)| {
+        let advertised = self.advertised.current().map_or(0, |policy| {
             let watchdog_ms = policy
                 .pledge
                 .map_or(0, |expiry_policy| expiry_policy.watchdog_ms);
@@ -130,7 +130,10 @@ impl PeerTracker {
     /// Returns the node's suspicion timeout. A node with a slower profile sends heartbeats less
     /// often.
     pub(super) fn suspicion_timeout_ms(&self, timing: &Timing) -> u64 {
-        let advertised = self.advertised.map_or(0, |(policy, _)| policy.suspect_ms);
+        let advertised = self
+            .advertised
+            .current()
+            .map_or(0, |policy| policy.suspect_ms);
         timing.suspect_ms.max(advertised)
     }
 
@@ -142,14 +145,9 @@ impl PeerTracker {
         };
         let drift_ms = self
             .advertised
-            .map_or(timing.drift_ms, |(policy, _)| policy.drift_ms);
+            .current()
+            .map_or(timing.drift_ms, |policy| policy.drift_ms);
         heard.plus(unleased_timeout_ms(self.suspicion_timeout_ms(timing)) + drift_ms)
-    }
-
-    fn update_policy(&mut self, policy: AdvertisedPolicy, at: Mono) {
-        if self.advertised.is_none_or(|(_, previous)| at >= previous) {
-            self.advertised = Some((policy, at));
-        }
     }
 }
 
@@ -489,7 +487,13 @@ impl Machine {
             .iter()
             .find(|(number, _)| *number == heartbeat.heard);
         tracker.last_delivered = arrived.map(|(_, at)| *at).or(tracker.last_delivered);
-        tracker.update_policy(heartbeat.word, now);
+        let report = PolicyReport {
+            policy: heartbeat.word,
+            earliest: now,
+            latest: now,
+            requested: now,
+        };
+        tracker.advertised.record(self.me, report);
         tracker.term = tracker.term.max(heartbeat.term);
         if heartbeat.term >= self.term {
             for (node, incarnation) in heartbeat.dead {
@@ -569,11 +573,12 @@ impl Machine {
 
     fn refuse(&mut self, now: Mono, node: NodeId) -> LeaseRefusal {
         let ends = self.quorum.voter.refuse(now, node);
-        let advertised = self
-            .quorum
-            .peers
-            .get(&node)
-            .and_then(|tracker| tracker.advertised);
+        let advertised = self.quorum.peers.get(&node).and_then(|tracker| {
+            tracker
+                .advertised
+                .current()
+                .zip(tracker.advertised.current_since())
+        });
         LeaseRefusal {
             node,
             ends_in_ms: ends.0.cast_signed() - now.0.cast_signed(),
@@ -639,13 +644,13 @@ impl Machine {
             }
             if let Some((policy, ago_ms)) = refusal.said {
                 let tracker = self.quorum.peers.entry(refusal.node).or_default();
-                // The response may have been delayed. It replaces what this leader has heard from
-                // the node itself only if it is certainly newer.
-                let is_heard = tracker
-                    .last_heard
-                    .is_some_and(|(at, _)| at >= detector.since);
-                let answered_at = if is_heard { sent_at } else { now };
-                tracker.update_policy(policy, answered_at.minus(ago_ms));
+                let report = PolicyReport {
+                    policy,
+                    earliest: sent_at.minus(ago_ms),
+                    latest: now.minus(ago_ms),
+                    requested: sent_at,
+                };
+                tracker.advertised.record(from, report);
             }
         }
     }

@@ -333,9 +333,9 @@ fn delayed_refusal_does_not_replace_what_the_node_itself_reported() {
     let (number, _) = *w.nodes[0].sent_heartbeats.back().expect("a heartbeat");
     w.step(2, Event::Startup(startup(2)));
     w.run(300);
-    let advertised = |w: &World| w.nodes[0].quorum.peers[&NodeId(2)].advertised;
+    let advertised = |w: &World| w.nodes[0].quorum.peers[&NodeId(2)].advertised.current();
     let before = advertised(&w);
-    let mut outdated = before.expect("node 2 was heard").0;
+    let mut outdated = before.expect("node 2 was heard");
     outdated.startup = startup(1);
     let refusal = crate::presence::types::LeaseRefusal {
         node: NodeId(2),
@@ -353,4 +353,47 @@ fn delayed_refusal_does_not_replace_what_the_node_itself_reported() {
     assert_eq!(advertised(&w), before);
     assert!(w.when(1, &Effect::Startup(NodeId(2), startup(2))).is_some());
     assert_eq!(w.when(1, &Effect::Startup(NodeId(2), startup(1))), None);
+}
+
+/// Node 9 is known only through voters 2 and 3, of which 3 missed its last change of policy.
+#[test]
+fn relayed_policy_counts_only_if_it_is_certainly_the_newest() {
+    use crate::presence::types::{AdvertisedPolicy, LeaseRefusal, VoterResponse};
+
+    let last_heartbeat = |w: &World| w.nodes[0].sent_heartbeats.back().expect("a heartbeat").0;
+    let relay = |w: &mut World, voter, number, lets_go, ago_ms| {
+        let pledge = Some(LeaseExpiryPolicy {
+            lets_go,
+            watchdog_ms: 0,
+            disks: crate::terms::Disks::NONE,
+        });
+        let policy = AdvertisedPolicy {
+            pledge,
+            ..Default::default()
+        };
+        let refusal = LeaseRefusal {
+            node: NodeId(9),
+            ends_in_ms: 0,
+            said: Some((policy, ago_ms)),
+            renewed_ago_ms: None,
+        };
+        let response = VoterResponse {
+            number,
+            refusals: vec![refusal],
+            ..Default::default()
+        };
+        w.nodes[0].on_voter_response(w.now, NodeId(voter), &response);
+        let assumed = w.nodes[0].quorum.peers[&NodeId(9)].advertised.current();
+        assumed.and_then(|it| it.pledge).expect("a policy").lets_go
+    };
+    for stops_now in [false, true] {
+        let mut w = settled();
+        let delayed = last_heartbeat(&w);
+        w.run(600);
+        let recent = last_heartbeat(&w);
+        assert_eq!(relay(&mut w, 2, recent, stops_now, 100), stops_now);
+        assert!(!relay(&mut w, 3, delayed, !stops_now, 0), "order unknown");
+        assert_eq!(relay(&mut w, 3, recent, !stops_now, 600), stops_now);
+        assert_eq!(relay(&mut w, 3, delayed, !stops_now, 0), stops_now);
+    }
 }
