@@ -31,6 +31,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "remote::survives_maintenance_of_all_members",
         survives_maintenance_of_all_members,
     ),
+    (
+        "remote::survives_a_failed_migration",
+        survives_a_failed_migration,
+    ),
     ("remote::dead_node_is_fenced_once", dead_node_is_fenced_once),
     (
         "remote::guest_node_in_a_virtual_machine",
@@ -428,6 +432,44 @@ fn short_interruption_causes_no_fencing() {
         stage.assert_never_fenced();
         assert!(stage.lab.is_on(REMOTE));
         stage.recovers("d", REMOTE);
+    });
+}
+
+/// Only host1 has a route to the remote node.
+fn survives_a_failed_migration() {
+    on_stage(|stage| {
+        let ip = stage.lab.ip(REMOTE).to_string();
+        for host in ["host2", "host3"] {
+            stage.run(host, &["ip", "route", "add", "unreachable", &ip]);
+        }
+        let more = "op migrate_from interval=0 timeout=2s\nlocation via host4 50: host1\n";
+        stage.load(true, &format!("{} {more}", CONNECTION.trim_end()));
+        stage.await_place("d", REMOTE);
+        let started = || std::fs::metadata(stage.state("d", REMOTE))?.modified();
+        let before = started().unwrap();
+
+        stage.crm("-w configure location better host4 500: host2");
+        stage.assert_never_fenced();
+        assert!(
+            stage.status().contains("migrate_from"),
+            "{}",
+            stage.status()
+        );
+        stage.await_place(REMOTE, "host1");
+        assert_eq!(started().unwrap(), before, "d must not be restarted");
+        stage.recovers("d", REMOTE);
+
+        // With no host left, the source stops the resources before it disconnects.
+        stage.crm("-w configure location not-here host4 -inf: host1");
+        let moved = || MEMBERS.iter().any(|host| stage.state("d", host).exists());
+        stage.cluster.wait("d on a member", 30_000, moved).unwrap();
+        assert!(!stage.state("d", REMOTE).exists());
+
+        stage.run("host2", &["ip", "route", "del", "unreachable", &ip]);
+        stage.crm("resource cleanup host4");
+        stage.await_place(REMOTE, "host2");
+        stage.await_place("d", REMOTE);
+        stage.assert_never_fenced();
     });
 }
 

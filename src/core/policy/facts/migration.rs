@@ -73,6 +73,17 @@ pub(super) fn migrate_to_succeeded(
         return;
     }
     facts.rscs[rsc].role = Role::Started;
+    if is_remote_connection(facts, rsc) {
+        if has_reconnected(facts, rsc) {
+            return;
+        }
+        if has_failed_migrate_from(facts, rsc, &target) {
+            if !source_moved_on {
+                reconnect(facts, rsc);
+            }
+            return;
+        }
+    }
     let target_node = facts.node_by_name(&target);
     let online = |node: &NodeIdx| facts.nodes[*node].online;
     let active_target = target_node.filter(online).filter(|_| !target_moved_on);
@@ -83,9 +94,6 @@ pub(super) fn migrate_to_succeeded(
             Some(target) => facts.mark_active(rsc, target, true),
             None => abort_migration(facts, rsc),
         }
-        return;
-    }
-    if is_remote_connection(facts, rsc) && has_reconnected(facts, rsc, node) {
         return;
     }
     if target_node.is_some_and(|node| online(&node)) && facts.is_unknown_on(rsc, &target) {
@@ -115,12 +123,10 @@ fn is_remote_connection(facts: &Facts, rsc: RscIdx) -> bool {
     facts.rscs[rsc].flags.connection && facts.rscs[rsc].launcher.is_none()
 }
 
-/// Whether an online node other than the migration's source holds the connection. A lost source
+/// Whether an online node has opened the connection and has not begun to migrate it. A lost source
 /// keeps its `migrate_to` until it is fenced. No times are compared, because clocks may differ.
-fn has_reconnected(facts: &Facts, rsc: RscIdx, source: NodeIdx) -> bool {
-    let source = &facts.nodes[source].name;
-    let mut others = (facts.nodes.iter()).filter(|node| node.online && node.name != *source);
-    others.any(|node| {
+fn has_reconnected(facts: &Facts, rsc: RscIdx) -> bool {
+    facts.nodes.iter().filter(|node| node.online).any(|node| {
         let ops = facts.recorded_ops(facts.rscs[rsc].id.as_str(), node.name.as_str());
         let last = (ops.into_iter().filter(changes_placement)).max_by(history::compare_age);
         last.is_some_and(|op| {
@@ -128,6 +134,11 @@ fn has_reconnected(facts: &Facts, rsc: RscIdx, source: NodeIdx) -> bool {
                 && (op.rc, op.status) == (Some(0), Some(0))
         })
     })
+}
+
+fn has_failed_migrate_from(facts: &Facts, rsc: RscIdx, node: &str) -> bool {
+    let ops = facts.recorded_ops(facts.rscs[rsc].id.as_str(), node);
+    (ops.iter()).any(|op| op.task == Verb::MigrateFrom && op.status != Some(-1) && op.rc != Some(0))
 }
 
 fn changes_placement(op: &HistoryOp) -> bool {
@@ -264,7 +275,7 @@ impl Facts {
     }
 
     /// Whether the node has recorded a start, stop or migration that is newer than `than`.
-    fn has_non_monitor_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
+    pub(super) fn has_non_monitor_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
         self.recorded_ops(self.rscs[rsc].id.as_str(), node)
             .iter()
             .any(|op| changes_placement(op) && history::compare_age(op, than).is_gt())

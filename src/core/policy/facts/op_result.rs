@@ -280,6 +280,9 @@ fn handle_failure(facts: &mut Facts, state: &mut EntryState, result: &Interprete
         }
         return;
     }
+    if meta.on_fail == OnFail::ResetRemote && result.op.task == Verb::MigrateFrom {
+        return handle_failed_connection_target(facts, state, result);
+    }
     failure::record_failure(facts, state, result, &meta);
     match result.status {
         EXEC_HARD_ERROR => ban_after_failure(facts, state, result, &meta),
@@ -289,6 +292,24 @@ fn handle_failure(facts: &mut Facts, state: &mut EntryState, result: &Interprete
             facts.add_location_everywhere(target, Score::MINUS_INFINITY, &cause);
         }
         _ => {}
+    }
+}
+
+/// Bans a connection from a migration target that could not open it. The source had reached the
+/// remote node just before, so this is no reason to fence. // rules/input §24.3
+fn handle_failed_connection_target(
+    facts: &mut Facts,
+    state: &EntryState,
+    result: &InterpretedResult,
+) {
+    let (rsc, node) = (state.rsc, state.node);
+    let cause = failure_cause(state, result, OnFail::Ban.name());
+    record_failed(facts, state, result);
+    facts.add_location(rsc, node, Score::MINUS_INFINITY, Some(&cause));
+    // The connection does not count as active here, or commands might be routed through this node.
+    let target = &facts.nodes[node];
+    if target.online && !facts.has_non_monitor_after(rsc, target.name.as_str(), result.op) {
+        facts.request_stop(rsc, node, cause);
     }
 }
 
