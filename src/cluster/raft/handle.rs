@@ -19,7 +19,9 @@ use super::instance::InstanceSlot;
 use super::level_upgrade::{self, ReportedLevels};
 use super::log::Log;
 use super::machine::Machine;
-use super::network::{Acks, ConnectionFactory, Message, Reply, decode, encode, send_request};
+use super::network::{
+    Acks, ConnectionFactory, Message, Reply, check_contiguous, decode, encode, send_request,
+};
 use super::state::State;
 use super::store::{Contents, Identity, Store};
 use super::two_node_driver::TwoNode;
@@ -681,6 +683,9 @@ impl Inner {
                 Reply::SupportedLevel(Level::MAX_SUPPORTED)
             }
             Message::Append(rpc) if is_from_sender(&rpc.vote) => {
+                if let Err(why) = check_contiguous(&rpc) {
+                    return Reply::Refused(why);
+                }
                 let ids = rpc.entries.iter().map(|entry| entry.log_id);
                 if let Err(why) = self.check_divergence(&rpc.vote, ids.chain(rpc.prev_log_id)) {
                     return Reply::Refused(why);

@@ -144,6 +144,17 @@ fn split_payload(bytes: &[u8], length: u32) -> Result<(&[u8], &[u8]), String> {
     parts.ok_or_else(|| "message shorter than its length prefix".into())
 }
 
+/// Checks that a request's entries follow `prev_log_id` without a gap. openraft assumes so, but a
+/// former leader may purge its log while its replication tasks still read it.
+pub(super) fn check_contiguous(rpc: &AppendEntriesRequest<TypeConfig>) -> Result<(), String> {
+    let first = rpc.prev_log_id.map_or(0, |prev| prev.index + 1);
+    let mut entries = (first..).zip(&rpc.entries);
+    match entries.find(|(index, entry)| entry.log_id.index != *index) {
+        Some((index, _)) => Err(format!("the append request lacks log entry {index}")),
+        None => Ok(()),
+    }
+}
+
 /// Sends a request to one node and decodes the reply.
 pub(crate) async fn send_request(
     transport: &dyn Transport,
@@ -387,6 +398,8 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
             );
             return Err(Unreachable::new(&AnyError::error(why)).into());
         }
+        // A follower of an earlier release does not check this.
+        check_contiguous(&rpc).map_err(|why| Unreachable::new(&AnyError::error(why)))?;
         let (vote, prev_log_id) = (rpc.vote, rpc.prev_log_id);
         let wanted = rpc.entries.last().map(|entry| entry.log_id);
         // Heartbeats bypass the request in flight.

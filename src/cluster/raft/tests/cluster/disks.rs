@@ -31,7 +31,6 @@ async fn isolated_leader_stops_when_its_disk_fails() {
     assert!(why.contains("failed"), "{why}");
 }
 
-/// Neither a snapshot from a newer release nor a corrupt one changes anything on disk or in memory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_pending_write_was_replaced_by_a_snapshot_can_lead_again() {
     let cluster = Cluster::with_three_voters().await;
@@ -61,6 +60,38 @@ async fn a_leader_whose_pending_write_was_replaced_by_a_snapshot_can_lead_again(
     ));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn append_with_a_gap_is_rejected_and_the_store_still_opens() {
+    let cluster = Cluster::with_three_voters().await;
+    let leader = cluster.node(cluster.wait_leader().await);
+    let follower = cluster.node(NodeId(leader.node().0 % 3 + 1));
+    let metrics = leader.inner.metrics();
+    let prev = metrics.last_applied.expect("something is applied");
+    follower.barrier().await.expect("it follows");
+    let entry = |offset: &u64| Entry {
+        log_id: openraft::LogId::new(prev.leader_id, prev.index + offset),
+        payload: openraft::EntryPayload::Blank,
+    };
+    for offsets in [&[30][..], &[1, 30]] {
+        let request = Message::Append(openraft::raft::AppendEntriesRequest {
+            vote: metrics.vote,
+            prev_log_id: Some(prev),
+            entries: offsets.iter().map(entry).collect(),
+            leader_commit: Some(prev),
+        });
+        let request = encode(RecordEncoding::Protobuf, &request, &[]);
+        let response = follower.receive(leader.node(), &request).await;
+        let (reply, ..) = decode::<Reply>(&response).expect("a reply");
+        assert!(matches!(reply, Reply::Refused(why) if why.contains("lacks log entry")));
+    }
+    leader.propose(set("option", "new")).await.expect("written");
+    cluster.kill(follower.node()).await;
+    let restarted = cluster.start(follower.node()).await;
+    restarted.barrier().await.expect("it follows");
+    assert_eq!(value(&restarted, "option"), Some("new".into()));
+}
+
+/// Neither a snapshot from a newer release nor a corrupt one changes anything on disk or in memory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_snapshot_changes_nothing() {
     let cluster = Cluster::with_three_voters().await;
