@@ -26,8 +26,10 @@ const CLONE_META: [&str; 9] = [
 /// The cached history of one resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct CachedResourceHistory {
-    /// The last operation that failed.
+    /// The last non-recurring operation that failed.
     failed: Option<Execution>,
+    /// The last failure of a recurring operation, unless that operation has succeeded since.
+    failed_recurring: Option<Execution>,
     /// The last non-recurring operation with the expected result.
     done: Option<Execution>,
     /// The last probe that unexpectedly found the resource running. An earlier daemon may have
@@ -176,8 +178,10 @@ impl CachedResourceHistory {
         if command.changes_state() {
             self.recurring.clear();
         }
-        if failed {
-            let is_probe = command.op.task == Verb::Monitor && !command.recurring();
+        if failed && command.recurring() {
+            self.failed_recurring = Some(execution.clone());
+        } else if failed {
+            let is_probe = command.op.task == Verb::Monitor;
             let is_running =
                 execution.status == ExecStatus::Done && matches!(execution.rc.effective().0, 0 | 8);
             if is_probe && is_running {
@@ -185,6 +189,7 @@ impl CachedResourceHistory {
             }
             self.failed = Some(execution.clone());
         } else if command.recurring() {
+            self.failed_recurring.take_if(|it| it.op == execution.op);
             self.recurring.retain(|other| other.op != execution.op);
             self.recurring.insert(0, execution.clone());
         } else {
@@ -206,15 +211,16 @@ impl CachedResourceHistory {
         self.recurring.retain(|other| other.op != *op);
     }
 
-    /// Returns the current results, in an order in which they can be written. A failure older than
-    /// the last success is omitted: the resource has recovered, and the failure may have been
-    /// cleaned up.
+    /// Returns the current results, in an order in which they can be written. Superseded results
+    /// are omitted: a failure may have been cleaned up, and an earlier successful stop would hide
+    /// a failed start or stop.
     pub(super) fn current_results(&self) -> impl Iterator<Item = &Execution> {
-        let done = self.done.as_ref().map_or(0, |done| done.call_id);
-        self.failed
-            .iter()
-            .filter(move |failed| failed.call_id > done)
-            .chain(&self.done)
+        let last = self.failed.iter().chain(&self.done);
+        let last_call = last.map(|it| it.call_id).max().unwrap_or(0);
+        [&self.failed, &self.failed_recurring, &self.done]
+            .into_iter()
+            .flatten()
+            .filter(move |it| it.call_id >= last_call)
             .chain(self.recurring.iter().rev())
     }
 

@@ -5,6 +5,7 @@ use crate::executor::Parameter;
 use crate::terms::NodeName;
 
 mod coordinators;
+mod known_results;
 mod random;
 mod suspension;
 
@@ -407,37 +408,6 @@ fn operation_waiting_for_a_slot_sets_no_timer() {
         "the delay has elapsed, but the concurrency limit is reached"
     );
     assert_eq!(harness.machine.next_wake(), None);
-}
-
-// rules/cluster §13.5, §13.6
-#[test]
-fn quorum_loss_reports_known_results() {
-    let mut harness = Harness::new();
-    harness.execute(0, "a_start_0", "");
-    harness.step_at(
-        0,
-        Event::Metadata("ocf:heartbeat:Dummy".parse().expect("agent"), None),
-    );
-    harness.finish_run(1, 1, 0);
-    harness.execute(2, "a_monitor_10000", "");
-    harness.finish_run(3, 2, 0);
-    harness.execute(4, "b_monitor_0", "CRM_meta_op_target_rc=7");
-    harness.finish_run(5, 3, 7);
-    harness.execute(6, "a_monitor_20000", "");
-    harness.finish_run(7, 4, 1);
-    assert_eq!(
-        harness.step_at(9, Event::Alone),
-        "known: a_monitor_20000 #4 0:1 @1000, a_start_0 #1 0:0 @1000, a_monitor_10000 #2 0:0 @1000, \
-         b_monitor_0 #3 0:7 @1000"
-    );
-    assert_eq!(harness.machine.active(), [RscId::from("a")]);
-    // The failure has been recovered.
-    harness.execute(10, "a_stop_0", "");
-    harness.finish_run(11, 5, 0);
-    assert_eq!(
-        harness.step_at(12, Event::Alone),
-        "known: a_stop_0 #5 0:0 @1000, b_monitor_0 #3 0:7 @1000"
-    );
 }
 
 #[test]
