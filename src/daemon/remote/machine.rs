@@ -195,6 +195,8 @@ impl Machine {
     fn monitor(&mut self, now: Now, task: ConnectionTask, effects: &mut Vec<Effect>) {
         let outcome = match &mut self.state {
             State::Up(up) => {
+                // A probe means that the migration's history is gone, so no stop will follow.
+                up.is_migrating &= task.recurring;
                 self.next_ping += 1;
                 let ping = PendingPing {
                     number: self.next_ping,
@@ -207,7 +209,14 @@ impl Machine {
                 return;
             }
             State::Broken(why) if task.recurring => error_outcome(why),
-            State::Migrated => Outcome::done(0),
+            State::Migrated if task.recurring => Outcome::done(0),
+            // The deletion ends the recurring monitor, which would otherwise fail.
+            State::Migrated => {
+                self.state = State::Replaced;
+                let stopped = Outcome::done(OcfExit::NOT_RUNNING.0);
+                effects.extend([Effect::Complete(task.run, stopped), Effect::DeleteHistory]);
+                return;
+            }
             // This monitor has outlived the deletion of the history, so repeat that.
             State::Replaced if task.recurring => {
                 effects.push(Effect::Complete(task.run, Outcome::done(0)));
@@ -551,6 +560,24 @@ mod tests {
         );
         assert_eq!(harness.step(task(3, "monitor", true)), ["complete 3 0 0"]);
         assert_eq!(harness.step(task(4, "stop", false)), ["complete 4 0 0"]);
+    }
+
+    #[test]
+    fn probe_during_a_migration_does_not_leave_the_source_active() {
+        let replaced = Event::Replaced(AttemptId(1), CommandStamp::default());
+        let (mut late, mut early) = (Harness::up(), Harness::up());
+        late.step(task(2, "migrate_to", false));
+        late.step(replaced.clone());
+        assert_eq!(
+            late.step(task(3, "monitor", false)),
+            ["complete 3 0 7", "delete history"]
+        );
+        assert_eq!(late.step(task(4, "monitor", false)), ["complete 4 0 7"]);
+
+        early.step(task(2, "migrate_to", false));
+        early.step(task(3, "monitor", false));
+        early.step(Event::Pong(AttemptId(1), 1));
+        assert_eq!(early.step(replaced), ["disconnect 1", "delete history"]);
     }
 
     #[test]
