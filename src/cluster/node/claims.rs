@@ -78,7 +78,7 @@ impl OwnershipClaims<'_> {
         let rsc = is_tracked(execution).then_some(&execution.op.rsc)?;
         let key = execution.key.to_string();
         let owner = match execution.op.task {
-            Verb::Start | Verb::MigrateFrom => self.claim(rsc),
+            Verb::Start | Verb::MigrateFrom => self.with_initial_commitment(rsc, self.claim(rsc)),
             Verb::Promote => self.claim(rsc).with("role", ownership::PROMOTED),
             // Claim the resource on behalf of the migration target, because the resource may arrive
             // there before the target's executor knows about the migration.
@@ -132,7 +132,21 @@ impl OwnershipClaims<'_> {
             Verb::Start | Verb::MigrateFrom | Verb::Promote => settled(),
             _ => return None,
         };
-        Some(ownership::merge(owner))
+        // The stop planner owns the commitment of an existing entry, and may have recorded one
+        // that the local CIB does not show yet.
+        let is_discovery =
+            execution.op.task == Verb::Monitor && !is_claimed && self.has_caught_up();
+        Some(ownership::merge(match is_discovery {
+            true => self.with_initial_commitment(rsc, owner),
+            false => owner,
+        }))
+    }
+
+    /// Whether the local CIB includes this daemon's join, and so all writes of earlier daemons.
+    fn has_caught_up(&self) -> bool {
+        let status = self.cib.status();
+        let state = status.and_then(|it| it.child_by_id("node_state", &self.identity.id));
+        state.and_then(|it| it.get("incarnation")?.parse().ok()) == self.incarnation
     }
 
     fn find_owner(&self, rsc: &RscId) -> Option<ownership::OwnershipEntry<'_>> {
@@ -143,16 +157,19 @@ impl OwnershipClaims<'_> {
         ownership::release(&self.identity.id, rsc.as_str(), condition)
     }
 
-    /// Builds a claim. An existing expiry commitment is kept: the node changes it in a separate
-    /// write, after its guard process has received the new commitment.
     fn claim(&self, rsc: &RscId) -> Element {
         let id = self.identity.id.as_str();
         let is_guest = self.identity.remote
             && !coordinator::remote_node_names(self.cib).any(|remote| remote == id);
-        let owner = ownership::identity_element(id, rsc.as_str())
+        ownership::identity_element(id, rsc.as_str())
             .with("node", self.identity.name.as_str())
             .with_some("incarnation", self.incarnation.map(|it| it.to_string()))
-            .with_some("guest", is_guest.then_some("true"));
+            .with_some("guest", is_guest.then_some("true"))
+    }
+
+    /// Adds the expiry commitment to a new entry. An existing one is kept: the node changes it in
+    /// a separate write, after its guard process has received the new commitment.
+    fn with_initial_commitment(&self, rsc: &RscId, owner: Element) -> Element {
         let recorded = self
             .find_owner(rsc)
             .and_then(ownership::OwnershipEntry::commitment);

@@ -240,3 +240,44 @@ fn claims_are_not_exclusive_while_the_record_is_incomplete() {
     let mut nodes = Rivals::new(r#"<primitive id="a"/>"#, false);
     assert!(nodes.begins(0, "a_start_0") && nodes.begins(1, "a_start_0"));
 }
+
+#[test]
+fn an_outdated_cib_does_not_make_a_result_replace_the_commitment() {
+    let writes_commitment = |joined: u64, owner: &str, report: Report| {
+        let text = format!(
+            r#"<cib><configuration><nodes><node id="1" uname="h1"/></nodes><resources>
+            <primitive id="a" class="ocf" provider="x" type="S"/></resources></configuration><status>
+            <node_state id="1" uname="h1" incarnation="{joined}"/><ownership>{owner}</ownership>
+            </status></cib>"#
+        );
+        let cib = Cib::parse(&text, &crate::xml::Limits::default()).expect("a CIB");
+        let (name, input) = (
+            NodeName::from("h1"),
+            crate::policy::Input::at(1_800_000_000),
+        );
+        let protection = crate::node::stop_rules::NodeProtection::default();
+        let mut queue = ReportQueue::new(NodeId(1), &name);
+        queue.rules = Some(Arc::new(StopRules::evaluate(
+            &cib, &input, &name, protection,
+        )));
+        queue.enqueue((0, Some(7)), vec![report]);
+        let (_, command) = queue.next_batch(&cib).expect("a write");
+        let current = Cib::parse(
+            text.replace(r#""6""#, r#""7""#),
+            &crate::xml::Limits::default(),
+        );
+        let written = apply(&current.expect("a CIB"), &command).cib;
+        let entry = crate::coordinator::ownership::find(&written, "1", "a").expect("an entry");
+        entry.commitment().is_some()
+    };
+    let (probe, entry) = (|| result("a_monitor_0", 0), r#"<owner id="a@1"/>"#);
+    assert!(writes_commitment(
+        7,
+        "",
+        Report::Pending(execution("a_start_0", 193))
+    ));
+    assert!(writes_commitment(7, "", probe()));
+    assert!(!writes_commitment(6, "", probe()));
+    assert!(!writes_commitment(7, entry, probe()));
+    assert!(!writes_commitment(7, "", result("a_start_0", 0)));
+}
