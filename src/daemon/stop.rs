@@ -5,6 +5,7 @@
 //! Shutdown always terminates: when the cluster allows it, when nothing runs here any more, or on
 //! timeout. While the node waits, it logs the reason and reports it in its status.
 
+mod commitments;
 mod tool;
 mod unprobed;
 
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
+pub(super) use commitments::find_unfulfilled;
 pub use tool::StopArgs;
 pub use tool::stop;
 pub(super) use tool::{DEFAULT_TIMEOUT, stop_daemon};
@@ -439,11 +441,27 @@ impl GracefulShutdown<'_> {
                 };
                 if !self.write(update.command(&identity, wall_s())).await {
                     tracing::warn!("failed to record this node's clean shutdown in the CIB");
+                    return self.unrecorded_outcome();
                 }
             }
+            ShutdownOutcome::Clean if progress.stops_locally => return self.unrecorded_outcome(),
             ShutdownOutcome::Clean => {}
         }
         outcome
+    }
+
+    /// Returns the outcome of a shutdown that the other nodes will take for a loss.
+    fn unrecorded_outcome(&self) -> ShutdownOutcome {
+        let left = find_unfulfilled(&self.guarded(), &self.raft.local().cib, self.me);
+        if left.is_empty() {
+            return ShutdownOutcome::Clean;
+        }
+        tracing::warn!(
+            "the cluster does not know of this shutdown and may recover resources that are still \
+             active: {}; this node's guard stops them when its lease expires",
+            left.join(", ")
+        );
+        ShutdownOutcome::Incomplete
     }
 
     async fn write(&self, command: cib::Command) -> bool {
@@ -460,6 +478,10 @@ impl GracefulShutdown<'_> {
     }
 
     fn unprobed(&self, active: &[RscId]) -> Vec<String> {
+        find_unprobed(self.guarded(), active, &self.raft.local().cib, self.name)
+    }
+
+    fn guarded(&self) -> BTreeSet<RscId> {
         let local = self.raft.local();
         let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
         let mut guarded = match &self.journaled {
@@ -469,7 +491,7 @@ impl GracefulShutdown<'_> {
             None => BTreeSet::new(),
         };
         guard_client().apply_registrations(&mut guarded);
-        find_unprobed(guarded, active, &local.cib, self.name)
+        guarded
     }
 
     fn snapshot(

@@ -14,7 +14,7 @@ use crate::executor;
 use crate::node::Event;
 use crate::stop::{
     ShutdownOutcome, ShutdownProgress, ShutdownSnapshot, ShutdownStep, UnmanagedCache,
-    find_unprobed, has_shutdown_request,
+    find_unfulfilled, find_unprobed, has_shutdown_request,
 };
 use crate::terms::Verb;
 
@@ -111,8 +111,8 @@ impl World {
                     ShutdownStep::RepeatRequest => self.write_shutdown_request(n),
                     ShutdownStep::StopLocally => self.step_node(n, Event::LeaveAlone),
                     ShutdownStep::Exit(outcome) => {
-                        let is_unrecorded = !daemon.may_leave && !progress.stops_locally;
-                        self.finish_shutdown(n, outcome, is_unrecorded);
+                        let stops_locally = progress.stops_locally;
+                        self.finish_shutdown(n, outcome, stops_locally);
                     }
                 }
             }
@@ -131,12 +131,12 @@ impl World {
         });
     }
 
-    /// `is_unrecorded` is true if the node must mark itself as shut down in the CIB.
-    fn finish_shutdown(&mut self, n: usize, outcome: ShutdownOutcome, is_unrecorded: bool) {
+    fn finish_shutdown(&mut self, n: usize, mut outcome: ShutdownOutcome, stops_locally: bool) {
         self.step_executor(n, executor::Event::Leaving);
         let node = &mut self.nodes[n];
         node.daemon.shutdown = Shutdown::Exiting;
-        let is_idle = outcome == ShutdownOutcome::Clean && node.daemon.executor.active().is_empty();
+        let is_idle = node.daemon.executor.active().is_empty();
+        let (guarded, is_approved) = (node.guard.resources(), node.daemon.may_leave);
         let identity = NodeIdentity::new(node.id, node.name.clone());
         let update = MembershipUpdate {
             expected: Some("down"),
@@ -145,13 +145,20 @@ impl World {
         let record = self.with_origin(n, update.command(&identity, self.wall_s()), "systole");
         self.spawn(n, |raft| async move {
             // The daemon exits even if these steps fail.
-            if outcome == ShutdownOutcome::Clean && is_unrecorded {
-                let _ = tokio::time::timeout(RECORD_TIMEOUT, raft.propose(record)).await;
+            let mut is_recorded = is_approved && !stops_locally;
+            if outcome == ShutdownOutcome::Clean && !is_approved && !stops_locally {
+                let written = tokio::time::timeout(RECORD_TIMEOUT, raft.propose(record)).await;
+                is_recorded = matches!(written, Ok(Ok(_)));
+            }
+            if !is_recorded
+                && !find_unfulfilled(&guarded, &raft.local().cib, raft.node()).is_empty()
+            {
+                outcome = ShutdownOutcome::Incomplete;
             }
             if raft.leadership().borrow().mine {
                 let _ = raft.step_down(None).await;
             }
-            if is_idle {
+            if outcome == ShutdownOutcome::Clean && is_idle {
                 raft.leave().await;
             }
             Some(DaemonEvent::Exit(match outcome {
