@@ -12,6 +12,7 @@ use super::scenario::Takeover;
 use super::workload::{Fencing, ServiceKind};
 use super::world::World;
 use crate::cib::Cib;
+use crate::coordinator::ownership;
 use crate::graph::{self, Graph};
 use crate::{executor, policy};
 
@@ -232,7 +233,14 @@ impl World {
             let due = self
                 .lease_expiry(node.majority_at)
                 .max(node.guard.frozen_until);
+            // A shutdown leaves a resource running after a failed stop, which blocks its recovery.
+            let was_left_blocked = |rsc: &str| {
+                let owner = ownership::find(&self.checks.log.newest.cib, &node.id.to_string(), rsc);
+                owner.is_some_and(ownership::OwnershipEntry::stop_failed)
+                    && !node.guard.resources().contains(rsc)
+            };
             let must_stop = |rsc: &String| match self.workload.kind(rsc) {
+                _ if was_left_blocked(rsc) => false,
                 Some(ServiceKind::Unmanaged) => false,
                 Some(ServiceKind::Promotable) => self.workload.no_quorum_policy != "demote",
                 _ => true,
