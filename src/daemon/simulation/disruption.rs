@@ -4,6 +4,7 @@
 mod state;
 
 pub(super) use self::state::Burst;
+use super::guard::{KEEPALIVE_INTERVAL_MS, MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
 use super::node::Standing;
 use super::remote::CONNECTION_LOSS_TIMEOUT_MS;
 use super::workload::ServiceKind;
@@ -15,6 +16,8 @@ use crate::policy::facts;
 const RECOVERY_GAP_MS: u64 = 1_000;
 /// An interruption may come this close to the loss timeout and must still be harmless.
 const LOSS_TIMEOUT_MARGIN_MS: u64 = 1_000;
+/// The shortest silence after which a node without its SBD disk is reset, whatever the loss timeout.
+const DISKLESS_RESET_MS: u64 = MSGWAIT_MS - WATCHDOG_TIMEOUT_MS / 5 - KEEPALIVE_INTERVAL_MS;
 
 impl World {
     pub(super) fn begin_settled_burst(&mut self) {
@@ -62,6 +65,9 @@ impl World {
                 // The timeout of a remote node's connection does not follow the loss timeout.
                 let limit_ms = match node.is_remote() {
                     true => tolerated_ms.min(CONNECTION_LOSS_TIMEOUT_MS - LOSS_TIMEOUT_MARGIN_MS),
+                    false if self.faults.without_shared_disk.contains_key(&n) => {
+                        tolerated_ms.min(DISKLESS_RESET_MS - LOSS_TIMEOUT_MARGIN_MS)
+                    }
                     false => tolerated_ms,
                 };
                 if now - *since >= limit_ms {

@@ -19,7 +19,7 @@ use crate::node::stop_plan::StopPlan;
 use crate::node::stop_rules::{LocalResources, StopRules};
 use crate::terms::{Disks, RscId};
 
-const KEEPALIVE_INTERVAL_MS: u64 = 1_000;
+pub(super) const KEEPALIVE_INTERVAL_MS: u64 = 1_000;
 const SLOT_POLL_INTERVAL_MS: u64 = 500;
 /// How long the agent of a service that stops at once takes.
 const AGENT_RUN_MS: u64 = 20;
