@@ -48,6 +48,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         shutdown_before_probes_with_a_released_coordinator,
     ),
     (
+        "takeover::an_isolated_shutdown_leaves_a_blocked_resource_to_the_guard",
+        an_isolated_shutdown_leaves_a_blocked_resource_to_the_guard,
+    ),
+    (
         "takeover::only_a_refresh_of_its_node_ends_a_shutdown_lock",
         only_a_refresh_of_its_node_ends_a_shutdown_lock,
     ),
@@ -308,6 +312,27 @@ fn shutdown_before_probes_with_a_released_coordinator() {
     it.cluster.await_all_online(60_000).unwrap();
     sleep(Duration::from_secs(1));
     it.end_daemon("host2", Signal::TERM);
+    expect_takeover_without_overlap(&it);
+}
+
+// rules/safety S1
+fn an_isolated_shutdown_leaves_a_blocked_resource_to_the_guard() {
+    let lab = lab_of(3, false);
+    let blocking = SLOW.replace("interval=2s", "interval=2s timeout=2s on-fail=block");
+    // The daemon must exit before its lease expires.
+    let configuration = [NO_FENCING, &blocking, "property node-loss-timeout=9s\n"];
+    let it = Logged::start(&lab, &configuration, &["start slow host2"]);
+    it.cluster.await_level(30_000).unwrap();
+    it.settle();
+    std::fs::write(it.file("actions.slow"), "").unwrap();
+    let is_blocked =
+        || (it.cluster.crm("host2", &["status"])).is_ok_and(|it| it.contains("blocked"));
+    it.cluster.wait("the failure", 30_000, is_blocked).unwrap();
+    std::fs::remove_file(it.file("actions.slow")).unwrap();
+    // The cluster cannot approve the shutdown, so the daemon exits after 10 idle seconds.
+    it.cluster.signal_daemon("host2", Signal::TERM).unwrap();
+    sleep(Duration::from_secs(8));
+    lab.cut("host2").unwrap();
     expect_takeover_without_overlap(&it);
 }
 
