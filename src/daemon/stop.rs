@@ -444,7 +444,12 @@ impl GracefulShutdown<'_> {
                     return self.unrecorded_outcome();
                 }
             }
-            ShutdownOutcome::Clean if progress.stops_locally => return self.unrecorded_outcome(),
+            // Without a lease, the approval came from this node's own coordinator.
+            ShutdownOutcome::Clean
+                if progress.stops_locally || !self.shared.held.load(Ordering::Acquire) =>
+            {
+                return self.unrecorded_outcome();
+            }
             ShutdownOutcome::Clean => {}
         }
         outcome

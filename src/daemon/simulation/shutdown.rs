@@ -137,6 +137,7 @@ impl World {
         node.daemon.shutdown = Shutdown::Exiting;
         let is_idle = node.daemon.executor.active().is_empty();
         let (guarded, is_approved) = (node.guard.resources(), node.daemon.may_leave);
+        let mut is_recorded = is_approved && !stops_locally && node.daemon.accepts_commands;
         let identity = NodeIdentity::new(node.id, node.name.clone());
         let update = MembershipUpdate {
             expected: Some("down"),
@@ -145,7 +146,6 @@ impl World {
         let record = self.with_origin(n, update.command(&identity, self.wall_s()), "systole");
         self.spawn(n, |raft| async move {
             // The daemon exits even if these steps fail.
-            let mut is_recorded = is_approved && !stops_locally;
             if outcome == ShutdownOutcome::Clean && !is_approved && !stops_locally {
                 let written = tokio::time::timeout(RECORD_TIMEOUT, raft.propose(record)).await;
                 is_recorded = matches!(written, Ok(Ok(_)));
