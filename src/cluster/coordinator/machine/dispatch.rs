@@ -65,6 +65,10 @@ impl CoordinatorMachine {
         let number = t.number;
         let key = transition_key(&self.uuid, number, &action);
         t.downed.extend(action.downed.iter().cloned());
+        // If a reconnected remote node loses its history, it has restarted, unknown to this graph.
+        if let Some(rsc) = action.rsc.as_ref().filter(|_| action.task == Verb::Start) {
+            t.downed.retain(|node| node != rsc.id.as_str());
+        }
         if walk::activates(&action) {
             let node = executor_node(&action).map(NodeName::as_str);
             for name in node.into_iter().chain(action.meta("migrate_target")) {

@@ -49,6 +49,38 @@ fn connection_loss_fails_commands_on_remote_node() {
 }
 
 #[test]
+fn reconnecting_to_a_restarted_remote_node_aborts_the_transition() {
+    let continues = |has_restarted: bool| {
+        let mut w = World::new(&[]);
+        w.lead();
+        let complete_last = |w: &mut World| w.result(&Arc::clone(w.commands.last().unwrap()), 0);
+        w.plan(vec![run_on_remote(1, "start")]);
+        complete_last(&mut w);
+        let mut graph = vec![run(1, "stop", 2, &[]), run(2, "start", 2, &[1])];
+        for synapse in &mut graph {
+            synapse.action.rsc = connection_monitor(0).action.rsc;
+        }
+        graph[0].action.downed = vec!["r".into()];
+        graph.push(Synapse {
+            inputs: vec![ActionId(2)],
+            ..run_on_remote(3, "promote")
+        });
+        w.plan(graph);
+        complete_last(&mut w);
+        if has_restarted {
+            w.write(&Command::delete(
+                "status",
+                Element::new("lrm").with("id", "r"),
+            ));
+        }
+        complete_last(&mut w);
+        w.commands.iter().any(|it| it.action.task == Verb::Promote)
+    };
+    assert!(continues(false));
+    assert!(!continues(true));
+}
+
+#[test]
 fn connection_monitor_does_not_wait_for_actions_on_the_remote_node() {
     let mut w = World::new(&[]);
     w.lead();
