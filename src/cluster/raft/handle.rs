@@ -610,6 +610,9 @@ impl Inner {
 
     /// Submits a write to the local openraft instance.
     pub(super) async fn submit(&self, write: ClientWrite, bytes: usize) -> SubmitResult {
+        if self.has_resigned() {
+            return SubmitResult::NotLeader(None);
+        }
         let (done, response) = oneshot::channel();
         if self
             .batch
@@ -651,6 +654,9 @@ impl Inner {
 
     /// Returns the index that a reader must have applied, or `None` if this node is not the leader.
     async fn read_index(&self) -> Option<u64> {
+        if self.has_resigned() {
+            return None;
+        }
         let (read, _) = self.core().get_read_log_id().await.ok()?;
         Some(read.map_or(0, |id| id.index))
     }

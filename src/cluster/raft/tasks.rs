@@ -161,6 +161,8 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
                 if step == membership::MembershipStep::HandOver {
                     if let Err(e) = Arc::clone(&inner).step_down(None).await {
                         tracing::warn!(error = %e, "failed to hand over leadership: {e}");
+                        // Serve the waiting writes before the next attempt.
+                        sleep(RECONCILE_INTERVAL).await;
                     }
                 } else if let Err(e) = membership::execute_step(&inner.core(), step).await {
                     tracing::warn!(error = %e, "failed to change the Raft voters; retrying: {e}");
@@ -282,7 +284,13 @@ impl Inner {
             && metrics.running_state.is_ok()
             && own_term
             && self.majority_ack_time_in(metrics).is_some_and(is_recent)
-            && Mono::now() >= Mono(self.resigned_until.load(Ordering::Relaxed))
+            && !self.has_resigned()
+    }
+
+    /// Whether this node is transferring its leadership. It then serves no writes or read barriers:
+    /// they would renew the leader lease, whose end the successor waits for.
+    pub(super) fn has_resigned(&self) -> bool {
+        Mono::now() < Mono(self.resigned_until.load(Ordering::Relaxed))
     }
 
     /// Returns whether the voting members differ from Raft's current voters.

@@ -76,3 +76,22 @@ async fn vote_is_needed_unless_the_other_voters_are_a_responsive_majority() {
     assert!(first.needs_vote_of(NodeId(2)).await);
     assert!(!first.needs_vote_of(NodeId(3)).await);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn steady_reads_and_writes_neither_prevent_a_transfer_nor_fail() {
+    let cluster = Cluster::with_three_voters().await;
+    let leader = cluster.node(cluster.wait_leader().await);
+    let client = async {
+        loop {
+            assert!(done(
+                &leader.propose(set("option", "1")).await.expect("written")
+            ));
+            leader.barrier().await.expect("read");
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::select! {
+        transferred = leader.step_down(None) => transferred.expect("another voter leads"),
+        () = client => {}
+    }
+}
