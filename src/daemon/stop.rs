@@ -33,7 +33,7 @@ use crate::coordinator::ownership;
 use crate::guard::GuardClient;
 use crate::policy::facts;
 use crate::raft::Raft;
-use crate::terms::{NodeId, NodeName, RscId};
+use crate::terms::{NodeId, NodeName, RscId, Verb};
 use crate::xml::Element;
 use crate::{executor, presence};
 
@@ -155,6 +155,8 @@ pub(super) struct ShutdownSnapshot {
     pub(super) running: Vec<String>,
     /// Whether an operation is running or queued.
     pub(super) busy: bool,
+    /// Whether an operation other than a monitor is running.
+    pub(super) is_changing_state: bool,
 }
 
 /// The next step of the shutdown.
@@ -204,6 +206,11 @@ impl ShutdownProgress {
     }
 
     fn on_approval(&mut self, now: Mono, snapshot: &ShutdownSnapshot) -> ShutdownStep {
+        // The coordinator does not know of stops that began without quorum. The next daemon would
+        // probe such a resource in the middle of its stop.
+        if snapshot.is_changing_state && now < self.until {
+            return ShutdownStep::Wait;
+        }
         // The approval may have crossed the result of a probe.
         let unprobed = std::mem::take(&mut self.unprobed);
         let is_outdated = snapshot.active.iter().any(|rsc| unprobed.contains(rsc));
@@ -520,6 +527,7 @@ impl GracefulShutdown<'_> {
             unprobed: self.unprobed(&status.active),
             running: status.running.iter().map(ToString::to_string).collect(),
             busy: status.busy,
+            is_changing_state: status.running.iter().any(|op| op.task != Verb::Monitor),
         }
     }
 }

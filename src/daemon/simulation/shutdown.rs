@@ -104,6 +104,8 @@ impl World {
                     unprobed,
                     running: Vec::new(),
                     busy: daemon.executor.busy(),
+                    is_changing_state: (daemon.executor.running().iter())
+                        .any(|op| op.task != Verb::Monitor),
                 };
                 match progress.next_step(mono, &snapshot) {
                     ShutdownStep::Wait => {}

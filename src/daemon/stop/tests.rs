@@ -232,3 +232,17 @@ fn resource_that_does_not_stop_is_left_to_the_guard() {
         ShutdownStep::Exit(ShutdownOutcome::Incomplete)
     );
 }
+
+#[test]
+fn approved_shutdown_waits_for_a_running_stop() {
+    let approved = |is_changing_state| ShutdownSnapshot {
+        may_exit: true,
+        is_changing_state,
+        ..snapshot(true, &[], true)
+    };
+    let step = |ms, is_changing| progress(false).next_step(Mono(ms), &approved(is_changing));
+    let exit = ShutdownStep::Exit(ShutdownOutcome::Clean);
+    assert_eq!(step(100, true), ShutdownStep::Wait);
+    assert_eq!(step(100, false), exit, "a monitor is not waited for");
+    assert_eq!(step(1_200_000, true), exit, "the timeout still applies");
+}
