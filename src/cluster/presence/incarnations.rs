@@ -79,9 +79,15 @@ impl SeenIncarnations {
     }
 
     /// Makes an incarnation the newest again if it acknowledges a challenge: it has outlived the
-    /// one that replaced it here.
-    pub(super) fn record_acknowledgement(&mut self, incarnation: u64, acknowledged: u64) {
-        if self.challenges.contains(&(incarnation, acknowledged)) {
+    /// one that replaced it here. That one must be silent (not `recent`), because a delayed
+    /// heartbeat may acknowledge a response of this node's previous daemon.
+    pub(super) fn record_acknowledgement(
+        &mut self,
+        incarnation: u64,
+        acknowledged: u64,
+        recent: bool,
+    ) {
+        if !recent && self.challenges.contains(&(incarnation, acknowledged)) {
             self.challenges.clear();
             self.former.retain(|(it, _)| *it != incarnation);
             self.former.push_back((self.newest, self.seq));
@@ -97,13 +103,15 @@ mod tests {
     #[test]
     fn only_a_response_to_an_unanswered_heartbeat_revives_an_incarnation() {
         let (former, current) = (7 << 40, 3 << 40);
-        for (seq, is_revived) in [(100, false), (300, true)] {
+        for (seq, recent, is_revived) in
+            [(100, false, false), (300, false, true), (300, true, false)]
+        {
             let mut seen = SeenIncarnations::default();
             assert!(seen.record_heartbeat(former, 200, false));
             assert!(seen.record_heartbeat(current, 1_000, true));
             assert!(!seen.record_heartbeat(former, seq, true));
             seen.challenge(former, seq);
-            seen.record_acknowledgement(former, seq);
+            seen.record_acknowledgement(former, seq, recent);
             assert_eq!(seen.record_heartbeat(former, seq + 50, true), is_revived);
         }
     }

@@ -472,7 +472,7 @@ impl Machine {
             ..VoterResponse::default()
         };
         let seen = &mut tracker.incarnations;
-        seen.record_acknowledgement(heartbeat.life, heartbeat.heard);
+        seen.record_acknowledgement(heartbeat.life, heartbeat.heard, recent);
         if !seen.record_heartbeat(heartbeat.life, heartbeat.number, recent) {
             if seen.challenge(heartbeat.life, heartbeat.number) {
                 effects.push(Effect::Reply(node, response));
