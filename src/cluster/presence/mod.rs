@@ -12,7 +12,7 @@
 mod codec;
 mod datagrams;
 mod driver;
-mod incarnations;
+pub(crate) mod incarnations;
 mod lease_store;
 mod links;
 mod machine;

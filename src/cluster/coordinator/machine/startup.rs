@@ -5,6 +5,7 @@ use super::*;
 use crate::cib::status::node_state::NodeState;
 use crate::coordinator::ownership;
 use crate::coordinator::types::Startup;
+use crate::presence::incarnations::is_same_process;
 use crate::xml::Element;
 
 pub use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
@@ -33,10 +34,15 @@ impl CoordinatorMachine {
     }
 
     /// Whether a node's transient attributes carry over to its new incarnation. They carry over
-    /// when the daemon is reloaded.
+    /// when the daemon is reloaded, or has not restarted at all.
     pub(super) fn keeps_attributes(&self, id: NodeId) -> bool {
         join::state_of(&self.cib, id).is_some_and(|state| {
-            NodeState::read(state).is_active() && self.startup_of(id).has_stayed_up(state)
+            let recorded = state.get("incarnation").and_then(|it| it.parse().ok());
+            let incarnations = recorded.zip(self.incarnations.get(&id));
+            let mut startup = self.startup_of(id);
+            // A daemon that has never held a lease does not know whether its join was recorded.
+            startup.resumed |= incarnations.is_some_and(|(old, new)| is_same_process(old, *new));
+            NodeState::read(state).is_active() && startup.has_stayed_up(state)
         })
     }
 

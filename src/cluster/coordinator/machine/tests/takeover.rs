@@ -229,6 +229,22 @@ fn reload_keeps_transient_attributes_and_reboot_clears_them_and_ownership() {
 }
 
 #[test]
+fn daemon_that_missed_its_first_lease_keeps_transient_attributes() {
+    for (incarnation, is_kept) in [(21, true), (7 << 40, false)] {
+        let mut w = owned("false", STOPS);
+        let node = NodeIdentity::new(2, "h2");
+        w.write(&crate::cib::status::attribute::set(
+            &node,
+            None,
+            "pingd",
+            Some("1"),
+        ));
+        w.restart(2, incarnation, 5, false);
+        assert_eq!(w.attribute("2", "pingd").is_some(), is_kept);
+    }
+}
+
+#[test]
 fn restarted_daemon_does_not_inherit_a_shutdown_request_that_commits_just_before_its_join() {
     let mut w = owned("false", STOPS);
     w.delayed_writes = Some(Vec::new());
