@@ -1,6 +1,8 @@
 //! Turns executor reports into batched writes to the status section. Reports that are meant only
 //! for the coordinator are separated out. The coordinator sees a result only as a CIB change.
 
+mod superseded;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -93,7 +95,9 @@ impl ReportBatch {
             .reports
             .iter()
             .flat_map(|report| claims.commands(report));
-        let mut commands = flatten_transactions(commands.chain(claims).collect());
+        let deletions =
+            (self.reports.iter()).flat_map(|it| superseded::deletions(cib, identity, it));
+        let mut commands = flatten_transactions(deletions.chain(commands).chain(claims).collect());
         if commands.is_empty() {
             return None;
         }

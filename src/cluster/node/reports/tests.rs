@@ -281,3 +281,34 @@ fn an_outdated_cib_does_not_make_a_result_replace_the_commitment() {
     assert!(!writes_commitment(7, entry, probe()));
     assert!(!writes_commitment(7, "", result("a_start_0", 0)));
 }
+
+#[test]
+fn probe_does_not_revive_a_monitor_that_a_restart_cancelled() {
+    let mut queue = ReportQueue::new(NodeId(1), &NodeName::from("h1"));
+    let mut cib = Cib::empty();
+    let history = [
+        ("a_monitor_4000", 0),
+        ("a_monitor_4000", 1),
+        ("a_start_0", 0),
+        ("a_monitor_5000", 0),
+        ("a_monitor_0", 0),
+        ("a_monitor_0", 0),
+    ];
+    for (call_id, (op, rc)) in (8..).zip(history) {
+        let execution = Execution {
+            call_id,
+            ..execution(op, rc)
+        };
+        queue.enqueue((0, None), vec![Report::Result(execution)]);
+        let (_, command) = queue.next_batch(&cib).expect("a write");
+        let applied = apply(&cib, &command);
+        applied.answer.expect("the write is accepted");
+        cib = applied.cib;
+    }
+    let entries = cib.root().descendants().filter(|it| it.is("lrm_rsc_op"));
+    let ids: BTreeSet<&str> = entries.filter_map(|it| it.id()).collect();
+    assert_eq!(
+        ids,
+        ["a_last_0", "a_last_failure_0", "a_monitor_5000"].into()
+    );
+}
