@@ -25,7 +25,14 @@ const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = [COORDINATOR_CLIENT, "two-node"];
 const COORDINATOR_CLIENT: &str = "coordinator";
 
 /// Interval between ticks while a coordinator's operation is open, to detect a suspension.
-const SUSPENSION_CHECK_MS: u64 = 500;
+const SUSPENSION_CHECK_MS: u64 = 100;
+
+/// A gap between steps in which another coordinator may have been elected.
+const SHORT_SUSPENSION_MS: u64 = 300;
+
+/// How long no agent starts after a short suspension, so that the node can first learn of a new
+/// term, of its lost majority, or of the target's return.
+const RESUME_DELAY_MS: u64 = 200;
 
 /// The fencer of one node.
 #[derive(Debug)]
@@ -46,6 +53,8 @@ pub struct Machine {
     next_op: u64,
     next_request_id: u64,
     stepped_at: Mono,
+    /// The end of the latest [`RESUME_DELAY_MS`].
+    resumes_at: Mono,
 }
 
 impl Machine {
@@ -68,6 +77,7 @@ impl Machine {
             next_op: 0,
             next_request_id: 0,
             stepped_at: Mono(0),
+            resumes_at: Mono(0),
         }
     }
 
@@ -92,13 +102,20 @@ impl Machine {
             open.filter(|op| op.is_only_for(&[COORDINATOR_CLIENT]))
                 .for_each(|op| op.withdraw(now, &mut out));
         }
+        // A delay is never extended, so that an overloaded node still makes progress.
+        let is_late = now.mono.since(self.stepped_at) > SHORT_SUSPENSION_MS;
+        if is_late && self.has_coordinator_operation() && self.stepped_at >= self.resumes_at {
+            self.resumes_at = now.mono.plus(RESUME_DELAY_MS);
+        }
         self.handle_event(now, event, &mut out);
         // A cancellation of a local job must arrive before the job can start.
         while let Some(message) = out.local_messages.pop_front() {
             self.on_message(now, me.clone(), message, &mut out);
         }
         loop {
-            self.jobs.advance(now, &mut out);
+            if now.mono >= self.resumes_at {
+                self.jobs.advance(now, &mut out);
+            }
             for operation in &mut self.operations {
                 let target = &operation.request.target;
                 operation.target_renews = self.renewing.iter().any(|it| same_node(it, target));
@@ -138,13 +155,21 @@ impl Machine {
         }
     }
 
+    fn has_coordinator_operation(&self) -> bool {
+        (self.operations.iter()).any(|op| op.is_only_for(&[COORDINATOR_CLIENT]))
+    }
+
     /// Returns the next time at which a timer expires.
     pub fn next_wake(&self, now: Mono) -> Option<Mono> {
+        if self.stepped_at < self.resumes_at {
+            return Some(self.resumes_at);
+        }
         let operations = self.operations.iter().filter_map(Operation::next_wake);
         // A job whose delay has ended since the last step still needs a tick.
         let others = self.jobs.next_wake(now.min(self.stepped_at)).into_iter();
-        let is_watching = (self.operations.iter()).any(|op| op.is_only_for(&[COORDINATOR_CLIENT]));
-        let check = is_watching.then(|| self.stepped_at.plus(SUSPENSION_CHECK_MS));
+        let check = self
+            .has_coordinator_operation()
+            .then(|| self.stepped_at.plus(SUSPENSION_CHECK_MS));
         let timers = operations.chain(others).chain(check);
         timers.chain(self.tools.next_wake()).min()
     }

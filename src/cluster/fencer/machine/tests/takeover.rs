@@ -74,9 +74,27 @@ fn suspended_coordinator_does_not_continue_its_operation() {
             net.log()
         };
         let timeout = || Err(Failure::TimedOut("no answer".into()));
-        assert_eq!(log_after(500, timeout()), format!("h1: b {action} h3"));
+        assert_eq!(log_after(100, timeout()), format!("h1: b {action} h3"));
         assert_eq!(log_after(5_000, timeout()), "h1: done h3 failed: no answer");
         assert_eq!(log_after(5_000, Ok(0)), "h1: done h3 by h1");
+    }
+}
+
+#[test]
+fn briefly_suspended_coordinator_can_withdraw_before_the_next_agent_starts() {
+    for is_withdrawn in [true, false] {
+        let mut net = cluster();
+        let hosts: &[_] = &[("pcmk_host_list", "h3")];
+        net.configure(&["h1"], &[("a", hosts), ("b", hosts)], &["a", "b"]);
+        net.fence_unresponsive(Action::Off);
+        net.ms += 1_500;
+        net.finish_run_with(Err(Failure::TimedOut("no answer".into())), "");
+        assert!(net.runs.is_empty());
+        if is_withdrawn {
+            net.send_event("h1", Event::Withdraw("h3".into()));
+        }
+        net.advance_to(net.ms + 1_000);
+        assert_eq!(net.runs.is_empty(), is_withdrawn);
     }
 }
 
