@@ -33,7 +33,7 @@ pub struct LevelUpgradeStatus {
     /// The value of `level-limit`, if it blocks the upgrade.
     pub limit: Option<Level>,
     /// Members that support a lower level than this node does, and members that have not reported
-    /// their level since this node started.
+    /// their level since this node started, or that are silent and may run resources.
     pub behind: Vec<(NodeId, Option<Level>)>,
 }
 

@@ -1,7 +1,7 @@
 //! Cluster level upgrade: members exchange their supported levels, and the leader raises the
 //! cluster level once all support a higher one. The rules are in `cluster_level.rs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -25,12 +25,25 @@ const INITIAL_LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(super) struct ReportedLevels {
     members: Mutex<BTreeMap<NodeId, Level>>,
+    /// The members that did not respond to the last poll.
+    silent: Mutex<BTreeSet<NodeId>>,
 }
 
 impl ReportedLevels {
     pub(super) fn record(&self, id: NodeId, level: Level) {
         let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
         members.insert(id, level);
+    }
+
+    fn set_silent(&self, members: BTreeSet<NodeId>) {
+        *self.silent.lock().unwrap_or_else(PoisonError::into_inner) = members;
+    }
+
+    /// Whether a member is silent and may run resources. It could not record their stop budgets, so
+    /// [`Level::OWNERSHIP`] would block their recovery.
+    fn is_silent_owner(&self, id: NodeId, state: &State) -> bool {
+        let silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
+        silent.contains(&id) && state.has_ownership_entry(id)
     }
 
     fn get(&self, id: NodeId) -> Option<Level> {
@@ -61,8 +74,12 @@ pub(super) async fn run_level_upgrade(inner: Arc<Inner>) {
             _ = stop.wait_for(|stop| *stop) => return,
         }
         let state = inner.state.borrow().clone();
+        let usable_level = |id| match inner.reported_levels.is_silent_owner(id, &state) {
+            true => inner.level_of(id).min(Some(Level::PROTOBUF)),
+            false => inner.level_of(id),
+        };
         if inner.leadership.borrow().mine
-            && let Some(change) = cluster_level::next_level_upgrade(&state, |id| inner.level_of(id))
+            && let Some(change) = cluster_level::next_level_upgrade(&state, usable_level)
         {
             inner.propose_level_upgrade(change).await;
         }
@@ -103,6 +120,7 @@ impl Inner {
                 (id, tokio::time::timeout(wait, reply).await)
             });
         }
+        let mut silent = BTreeSet::new();
         while let Some(result) = polls.join_next().await {
             match result {
                 Ok((id, Ok(Ok(Reply::SupportedLevel(level))))) => {
@@ -112,9 +130,13 @@ impl Inner {
                 Ok((id, Ok(Ok(Reply::Refused(_))))) => {
                     self.reported_levels.record(id, Level::FIRST)
                 }
-                _ => {}
+                Ok((id, _)) => {
+                    silent.insert(id);
+                }
+                Err(_) => {}
             }
         }
+        self.reported_levels.set_silent(silent);
     }
 
     async fn propose_level_upgrade(self: &Arc<Self>, change: ClusterChange) {
@@ -147,7 +169,10 @@ impl Raft {
         let inner = &self.inner;
         let state = self.local();
         let now = state.level();
-        let behind = state.members.keys().map(|id| (*id, inner.level_of(*id)));
+        let behind = state.members.keys().map(|id| {
+            let is_silent = inner.reported_levels.is_silent_owner(*id, &state);
+            (*id, inner.level_of(*id).filter(|_| !is_silent))
+        });
         LevelUpgradeStatus {
             now,
             ours: Level::MAX_SUPPORTED,
@@ -160,5 +185,30 @@ impl Raft {
                 })
                 .collect(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cib::Cib;
+
+    #[test]
+    fn silent_member_holds_the_level_back_while_it_may_run_resources() {
+        let text =
+            "<cib><status><ownership><owner id='db@2' node-id='2'/></ownership></status></cib>";
+        let state = State {
+            cib: Cib::parse(text, &crate::xml::Limits::CIB).expect("a CIB"),
+            ..State::default()
+        };
+        let levels = ReportedLevels::default();
+        assert!(!levels.is_silent_owner(NodeId(2), &state));
+        levels.set_silent([NodeId(2), NodeId(3)].into());
+        assert!(levels.is_silent_owner(NodeId(2), &state));
+        assert!(!levels.is_silent_owner(NodeId(3), &state));
+        assert!(
+            !levels.is_silent_owner(NodeId(2), &State::default()),
+            "after fencing"
+        );
     }
 }

@@ -49,9 +49,14 @@ impl State {
     /// Returns whether the record says that a resource may be active on the node.
     #[doc(hidden)]
     pub fn owns_resources(&self, node: NodeId) -> bool {
+        self.tracks_ownership() && self.has_ownership_entry(node)
+    }
+
+    /// Returns whether the record has an entry for the node, even if it is not enforced yet.
+    pub(super) fn has_ownership_entry(&self, node: NodeId) -> bool {
         let id = node.to_string();
         let mut owners = records(&self.cib).flat_map(|record| record.children_named("owner"));
-        self.tracks_ownership() && owners.any(|owner| owner.get("node-id") == Some(&id))
+        owners.any(|owner| owner.get("node-id") == Some(&id))
     }
 }
 

@@ -106,7 +106,18 @@ impl World {
     /// Returns what the operator must still do, as seen from this node.
     pub(super) fn unfinished_operator_task(&self, n: usize) -> Option<OperatorTask> {
         let state = &self.nodes[n].view.state;
-        if state.level() < self.workload.last_level && self.now >= self.operator.raises_at {
+        // A lost node with ownership entries keeps the cluster below level 3.
+        let is_held_back = state.level() == Level::PROTOBUF
+            && self.lost_node.is_some_and(|(m, _)| {
+                let id = self.nodes[m].id.to_string();
+                coordinator::ownership::owners_on(&state.cib, &id)
+                    .next()
+                    .is_some()
+            });
+        if !is_held_back
+            && state.level() < self.workload.last_level
+            && self.now >= self.operator.raises_at
+        {
             return Some(OperatorTask::RaiseLevel);
         }
         if !requests::are_changes_reverted(&state.cib) {
