@@ -161,6 +161,22 @@ impl Stage<'_> {
         leader.unwrap()
     }
 
+    /// Disables fencing, and waits until the virtual IP's host has committed to the short lease.
+    fn disable_fencing(&self) {
+        let command = ["configure", "property", "stonith-enabled=false"];
+        self.cluster.crm_on_any_host(&command).unwrap();
+        let program = self.lab.program().display().to_string();
+        let is_recorded = || {
+            let cib = self
+                .cluster
+                .run("host1", &[&program, "cibadmin", "--query"]);
+            cib.unwrap().out.contains(r#"short-lease-ms="1100""#)
+        };
+        self.cluster
+            .wait("the short lease", 30_000, is_recorded)
+            .unwrap();
+    }
+
     /// Moves the virtual IP to a host.
     pub(crate) fn settle_on(&self, host: &str) {
         self.cluster
@@ -292,10 +308,7 @@ fn partitioned_host_is_fenced_before_takeover() {
 
 fn partitioned_host_releases_the_address_before_takeover() {
     on_stage(true, |stage| {
-        stage
-            .cluster
-            .crm_on_any_host(&["configure", "property", "stonith-enabled=false"])
-            .unwrap();
+        stage.disable_fencing();
         let active = stage.active();
         let fault_us = boot_us();
         stage.lab.cut_from_hosts(&active).unwrap();
@@ -343,10 +356,7 @@ fn frozen_daemon_is_fenced() {
 /// Fencing is disabled, and the frozen daemon cannot stop anything itself.
 fn guard_stops_the_resources_of_a_frozen_daemon() {
     on_stage(true, |stage| {
-        stage
-            .cluster
-            .crm_on_any_host(&["configure", "property", "stonith-enabled=false"])
-            .unwrap();
+        stage.disable_fencing();
         let active = stage.active();
         let fault_us = boot_us();
         stage.cluster.signal_daemon(&active, Signal::STOP).unwrap();
@@ -360,10 +370,7 @@ fn guard_stops_the_resources_of_a_frozen_daemon() {
 /// the resource's start complete.
 fn guard_stops_a_resource_that_was_just_started() {
     on_stage(true, |stage| {
-        stage
-            .cluster
-            .crm_on_any_host(&["configure", "property", "stonith-enabled=false"])
-            .unwrap();
+        stage.disable_fencing();
         let old = stage.active();
         let new = stage
             .lab
