@@ -168,7 +168,7 @@ pub(super) enum ShutdownStep {
     StopLocally,
     /// Write the shutdown request again.
     RepeatRequest,
-    /// The approval may rest on missing probe results: wait for the next one.
+    /// The approval may rest on missing results: wait for the next one.
     DiscardApproval,
     /// Exit.
     Exit(ShutdownOutcome),
@@ -207,9 +207,9 @@ impl ShutdownProgress {
 
     fn on_approval(&mut self, now: Mono, snapshot: &ShutdownSnapshot) -> ShutdownStep {
         // The coordinator does not know of stops that began without quorum. The next daemon would
-        // probe such a resource in the middle of its stop.
+        // probe such a resource in the middle of its stop. By its end, the approval may be outdated.
         if snapshot.is_changing_state && now < self.until {
-            return ShutdownStep::Wait;
+            return ShutdownStep::DiscardApproval;
         }
         // The approval may have crossed the result of a probe.
         let unprobed = std::mem::take(&mut self.unprobed);

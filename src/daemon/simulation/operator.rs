@@ -110,9 +110,7 @@ impl World {
         let is_held_back = state.level() == Level::PROTOBUF
             && self.lost_node.is_some_and(|(m, _)| {
                 let id = self.nodes[m].id.to_string();
-                coordinator::ownership::owners_on(&state.cib, &id)
-                    .next()
-                    .is_some()
+                ownership::owners_on(&state.cib, &id).next().is_some()
             });
         if !is_held_back
             && state.level() < self.workload.last_level

@@ -242,7 +242,7 @@ fn approved_shutdown_waits_for_a_running_stop() {
     };
     let step = |ms, is_changing| progress(false).next_step(Mono(ms), &approved(is_changing));
     let exit = ShutdownStep::Exit(ShutdownOutcome::Clean);
-    assert_eq!(step(100, true), ShutdownStep::Wait);
+    assert_eq!(step(100, true), ShutdownStep::DiscardApproval);
     assert_eq!(step(100, false), exit, "a monitor is not waited for");
     assert_eq!(step(1_200_000, true), exit, "the timeout still applies");
 }
