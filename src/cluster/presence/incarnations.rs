@@ -15,11 +15,6 @@ const INCARNATIONS_PER_PROCESS: u64 = 1 << 32;
 /// Number of challenges remembered: enough for the longest round trip.
 const MAX_CHALLENGES: usize = 64;
 
-/// Whether `later` is `earlier`, or follows it in the same process.
-pub(crate) fn is_same_process(earlier: u64, later: u64) -> bool {
-    later.wrapping_sub(earlier) < INCARNATIONS_PER_PROCESS
-}
-
 /// The incarnations seen of a node, and the latest sequence number.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SeenIncarnations {
@@ -50,7 +45,8 @@ impl SeenIncarnations {
             // Reject a slightly lower incarnation number, which belongs to an earlier incarnation
             // of the same process. Checking `former` is not enough: that list is empty if this node
             // has just restarted, but delayed heartbeats may still arrive by another path.
-            if is_same_process(incarnation, self.newest) && self.newest != 0 {
+            if self.newest.wrapping_sub(incarnation) < INCARNATIONS_PER_PROCESS && self.newest != 0
+            {
                 return false;
             }
             if self.newest != 0 {

@@ -12,7 +12,7 @@
 mod codec;
 mod datagrams;
 mod driver;
-pub(crate) mod incarnations;
+mod incarnations;
 mod lease_store;
 mod links;
 mod machine;

@@ -5,10 +5,15 @@ use super::*;
 use crate::cib::status::node_state::NodeState;
 use crate::coordinator::ownership;
 use crate::coordinator::types::Startup;
-use crate::presence::incarnations::is_same_process;
 use crate::xml::Element;
 
 pub use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
+
+/// Whether incarnation `later` is `earlier`, or follows it in the same process. A process picks its
+/// first number at random and then increments it.
+fn is_same_process(earlier: u64, later: u64) -> bool {
+    u32::try_from(later.wrapping_sub(earlier)).is_ok()
+}
 
 impl Startup {
     /// Whether the node has certainly rebooted since this `node_state` was written.
