@@ -4,6 +4,8 @@
 
 use std::collections::VecDeque;
 
+use super::Timing;
+
 /// Number of earlier incarnations remembered. Their delayed heartbeats arrive within seconds, if at
 /// all.
 const MAX_FORMER_INCARNATIONS: usize = 16;
@@ -79,15 +81,18 @@ impl SeenIncarnations {
     }
 
     /// Makes an incarnation the newest again if it acknowledges a challenge: it has outlived the
-    /// one that replaced it here. That one must be silent (not `recent`), because a delayed
+    /// one that replaced it here. That one must have missed a heartbeat, because a delayed
     /// heartbeat may acknowledge a response of this node's previous daemon.
     pub(super) fn record_acknowledgement(
         &mut self,
         incarnation: u64,
         acknowledged: u64,
-        recent: bool,
+        silent_ms: u64,
+        timing: &Timing,
     ) {
-        if !recent && self.challenges.contains(&(incarnation, acknowledged)) {
+        // The revival must precede the suspicion timeout, which may also decide fencing.
+        let has_missed_heartbeat = silent_ms >= timing.suspect_ms / 2;
+        if has_missed_heartbeat && self.challenges.contains(&(incarnation, acknowledged)) {
             self.challenges.clear();
             self.former.retain(|(it, _)| *it != incarnation);
             self.former.push_back((self.newest, self.seq));
@@ -103,15 +108,22 @@ mod tests {
     #[test]
     fn only_a_response_to_an_unanswered_heartbeat_revives_an_incarnation() {
         let (former, current) = (7 << 40, 3 << 40);
-        for (seq, recent, is_revived) in
-            [(100, false, false), (300, false, true), (300, true, false)]
-        {
+        let cases = [Timing::FAST, Timing::NORMAL, Timing::WAN].map(|timing| {
+            // The earliest time of the last heartbeat before the node is suspected.
+            let last_ms = timing.suspect_ms - timing.renew_ms;
+            [
+                (timing, 100, last_ms, false),
+                (timing, 300, last_ms, true),
+                (timing, 300, timing.renew_ms, false),
+            ]
+        });
+        for (timing, seq, silent_ms, is_revived) in cases.into_iter().flatten() {
             let mut seen = SeenIncarnations::default();
             assert!(seen.record_heartbeat(former, 200, false));
             assert!(seen.record_heartbeat(current, 1_000, true));
             assert!(!seen.record_heartbeat(former, seq, true));
             seen.challenge(former, seq);
-            seen.record_acknowledgement(former, seq, recent);
+            seen.record_acknowledgement(former, seq, silent_ms, &timing);
             assert_eq!(seen.record_heartbeat(former, seq + 50, true), is_revived);
         }
     }

@@ -462,9 +462,8 @@ impl Machine {
             self.next_heartbeat_at = now;
         }
         let tracker = self.quorum.peers.entry(node).or_default();
-        let recent = tracker
-            .last_heard
-            .is_some_and(|(at, _)| now.since(at) < self.timing.suspect_ms);
+        let silent_ms = tracker.last_heard.map_or(u64::MAX, |(at, _)| now.since(at));
+        let recent = silent_ms < self.timing.suspect_ms;
         let mut response = VoterResponse {
             number: heartbeat.number,
             term: self.term,
@@ -472,7 +471,7 @@ impl Machine {
             ..VoterResponse::default()
         };
         let seen = &mut tracker.incarnations;
-        seen.record_acknowledgement(heartbeat.life, heartbeat.heard, recent);
+        seen.record_acknowledgement(heartbeat.life, heartbeat.heard, silent_ms, &self.timing);
         if !seen.record_heartbeat(heartbeat.life, heartbeat.number, recent) {
             if seen.challenge(heartbeat.life, heartbeat.number) {
                 effects.push(Effect::Reply(node, response));
