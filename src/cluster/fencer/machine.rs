@@ -75,7 +75,7 @@ impl Machine {
             history: History::default(),
             tools: ToolRequests::default(),
             next_op: 0,
-            next_request_id: 0,
+            next_request_id: first_request_id(incarnation),
             stepped_at: Mono(0),
             resumes_at: Mono(0),
         }
@@ -622,6 +622,12 @@ fn outcome_for_late_request(request: &Request, outcome: &Outcome) -> Outcome {
             request.target
         ))),
     }
+}
+
+/// Spreads the request ids of incarnations over 52 bits. A response carries only that id, and a
+/// peer may still be running a device for an earlier incarnation, against another target.
+fn first_request_id(incarnation: u64) -> u64 {
+    incarnation.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 12
 }
 
 fn same_node(a: &NodeName, b: &NodeName) -> bool {

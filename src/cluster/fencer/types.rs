@@ -80,7 +80,7 @@ impl std::fmt::Display for OpId {
     }
 }
 
-/// Identifies a request between fencers, within one incarnation of the owner.
+/// Identifies a request between fencers. Each incarnation of the owner uses its own range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PeerRequestId(pub u64);
 

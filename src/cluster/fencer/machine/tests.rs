@@ -2,6 +2,7 @@
 
 mod devices;
 mod random;
+mod responses;
 mod takeover;
 
 use super::*;
