@@ -119,7 +119,7 @@ impl Machine {
             for operation in &mut self.operations {
                 let target = &operation.request.target;
                 operation.target_renews = self.renewing.iter().any(|it| same_node(it, target));
-                operation.advance(now, &mut out);
+                operation.advance(now, self.resumes_at, &mut out);
             }
             self.finish_operations(now, &mut out);
             let Some(message) = out.local_messages.pop_front() else {

@@ -286,8 +286,8 @@ impl Operation {
         out.send(&current.peer, Message::Notice(notice));
     }
 
-    /// Advances the operation as far as possible.
-    pub(super) fn advance(&mut self, now: Now, out: &mut StepOutput) {
+    /// Advances the operation as far as possible, but asks no node to fence before `resumes_at`.
+    pub(super) fn advance(&mut self, now: Now, resumes_at: Mono, out: &mut StepOutput) {
         if self.end.is_none() {
             self.check_timeouts(now);
         }
@@ -298,6 +298,9 @@ impl Operation {
             if self.requery_at.is_none() {
                 self.try_begin(now);
             }
+        }
+        if now.mono < resumes_at && !self.withdrawn {
+            return;
         }
         while self.phase == Phase::Executing && self.current.is_none() && self.end.is_none() {
             self.start_next_step(now, out);

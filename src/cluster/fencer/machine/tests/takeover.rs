@@ -82,10 +82,11 @@ fn suspended_coordinator_does_not_continue_its_operation() {
 
 #[test]
 fn briefly_suspended_coordinator_can_withdraw_before_the_next_agent_starts() {
-    for is_withdrawn in [true, false] {
+    for (delegate, is_withdrawn) in [("h1", true), ("h1", false), ("h2", true), ("h2", false)] {
         let mut net = cluster();
         let hosts: &[_] = &[("pcmk_host_list", "h3")];
-        net.configure(&["h1"], &[("a", hosts), ("b", hosts)], &["a", "b"]);
+        net.configure(&["h1"], &[], &["a", "b"]);
+        net.configure(&[delegate], &[("a", hosts), ("b", hosts)], &["a", "b"]);
         net.fence_unresponsive(Action::Off);
         net.ms += 1_500;
         net.finish_run_with(Err(Failure::TimedOut("no answer".into())), "");
