@@ -9,6 +9,7 @@
 mod cancellation;
 mod confirmation;
 mod power;
+mod results;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -54,6 +55,7 @@ pub(super) struct Jobs {
     queries: Vec<OpenQuery>,
     cancelled: VecDeque<(OpId, PeerRequestId)>,
     recent: RecentRequests,
+    pub(super) results: results::SentResults,
     power: BTreeMap<NodeName, power::PowerQuery>,
     next: u64,
 }
@@ -247,6 +249,13 @@ impl Jobs {
 
     /// Starts a capability query from a fencer.
     pub(super) fn start_query(&mut self, now: Now, from: NodeName, query: DeviceQuery) {
+        if self
+            .queries
+            .iter()
+            .any(|it| it.from == from && it.query == query)
+        {
+            return;
+        }
         self.queries.push(OpenQuery {
             from,
             until: now.mono.plus(query.timeout_ms.max(1_000)),
@@ -270,17 +279,14 @@ impl Jobs {
             return;
         }
         if self.cancelled.contains(&(run.op.clone(), run.ask)) {
-            let response = FencerResponse::Ran(Err(Failure::withdrawn()));
-            return out.send(&from, Message::Answer(run.ask, response));
+            return self
+                .results
+                .send(&run.op, run.ask, Err(Failure::withdrawn()), out);
         }
         let Some(registered) = self.devices.get(&run.device) else {
             let failure =
                 Failure::Failed(format!("No device configured for target '{}'", run.target));
-            out.send(
-                &from,
-                Message::Answer(run.ask, FencerResponse::Ran(Err(failure))),
-            );
-            return;
+            return self.results.send(&run.op, run.ask, Err(failure), out);
         };
         let device = &registered.device;
         let action = device.effective_action(run.action, self.features_of(device));
@@ -477,11 +483,8 @@ impl Jobs {
         out: &mut StepOutput,
     ) {
         match job.kind {
-            JobKind::Fence { to, request_id, .. } => {
-                out.send(
-                    &to,
-                    Message::Answer(request_id, FencerResponse::Ran(result.map(|_| ()))),
-                );
+            JobKind::Fence { op, request_id, .. } => {
+                self.results.send(&op, request_id, result.map(|_| ()), out);
             }
             JobKind::Call { call } => {
                 if let Some(registered) = self.devices.get_mut(&job.device) {
@@ -766,11 +769,8 @@ impl Jobs {
         for job in self.jobs.extract_if(.., orphan) {
             let failure = Failure::Failed(format!("device '{}' was removed", job.device));
             match job.kind {
-                JobKind::Fence { to, request_id, .. } => {
-                    out.send(
-                        &to,
-                        Message::Answer(request_id, FencerResponse::Ran(Err(failure))),
-                    );
+                JobKind::Fence { op, request_id, .. } => {
+                    self.results.send(&op, request_id, Err(failure), out);
                 }
                 JobKind::Call { call } => {
                     out.push_effect(Effect::DeviceDone {

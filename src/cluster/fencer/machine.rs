@@ -221,7 +221,7 @@ impl Machine {
             Event::Unreachable(peer) => {
                 self.operations
                     .iter_mut()
-                    .for_each(|op| op.on_peer_unreachable(&peer));
+                    .for_each(|op| op.on_delivery_failed(&peer));
                 self.tools.mark_peer_done(&peer);
             }
             Event::Ended {
@@ -444,8 +444,8 @@ impl Machine {
                     // The request was delayed in transit, and its sender has replanned since.
                     let text =
                         "the peer's fencer restarted or lost its lease after offering its devices";
-                    let response = FencerResponse::Ran(Err(Failure::Failed(text.to_owned())));
-                    return out.send(&from, Message::Answer(run.ask, response));
+                    let failure = Failure::Failed(text.to_owned());
+                    return self.jobs.results.send(&run.op, run.ask, Err(failure), out);
                 }
                 if run.device.as_str() == WATCHDOG_DEVICE
                     && run.target == self.me
@@ -473,6 +473,9 @@ impl Machine {
                     .any(|op| op.on_response(now, &from, request_id, &response));
             }
             Message::Notice(notice) => {
+                if notice.record.state == State::Executing {
+                    self.jobs.results.repeat(&notice.record.op, out);
+                }
                 if let Some(request_id) = notice.cancel {
                     self.jobs.cancel(&notice.record.op, request_id, out);
                 }

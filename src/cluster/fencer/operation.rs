@@ -35,6 +35,9 @@ const MARGIN_PERCENT: u64 = 120;
 const MAX_REQUERIES: u32 = 8;
 const REQUERY_INTERVAL_MS: u64 = 250;
 
+/// Interval at which an outstanding response is requested again. Only its sender notices its loss.
+const POLL_INTERVAL_MS: u64 = 5_000;
+
 fn with_margin(ms: u64) -> u64 {
     ms.saturating_mul(MARGIN_PERCENT) / 100
 }
@@ -73,6 +76,7 @@ pub(super) struct Operation {
     query_until: Mono,
     requery_at: Option<Mono>,
     requeries_left: u32,
+    poll_at: Mono,
     /// The remaining topology levels, if there is a topology.
     levels: Option<VecDeque<Vec<RscId>>>,
     steps: VecDeque<Step>,
@@ -110,6 +114,8 @@ struct RunningStep {
     peer: NodeName,
     step: Step,
     until: Mono,
+    /// Whether the next delivery failure may be that of a poll.
+    is_polled: bool,
 }
 
 impl Operation {
@@ -149,6 +155,7 @@ impl Operation {
             query_until: now.mono.plus(with_margin(request.timeout_ms)),
             requery_at: None,
             requeries_left: MAX_REQUERIES,
+            poll_at: now.mono.plus(POLL_INTERVAL_MS),
             request,
             waiters: Vec::new(),
             target_incarnation: 0,
@@ -217,6 +224,15 @@ impl Operation {
             FencerResponse::Capable(..) => {}
         }
         true
+    }
+
+    /// Handles a message that did not reach a peer. A lost poll does not end the step: the device
+    /// may be acting, and another peer would fence the target a second time.
+    pub(super) fn on_delivery_failed(&mut self, peer: &NodeName) {
+        match &mut self.current {
+            Some(step) if step.peer == *peer && step.is_polled => step.is_polled = false,
+            _ => self.on_peer_unreachable(peer),
+        }
     }
 
     /// Handles a peer that is unreachable or has left.
@@ -299,6 +315,9 @@ impl Operation {
                 self.try_begin(now);
             }
         }
+        if self.poll_at <= now.mono && self.end.is_none() {
+            self.poll_peers(now, out);
+        }
         if now.mono < resumes_at && !self.withdrawn {
             return;
         }
@@ -313,6 +332,23 @@ impl Operation {
                 self.query_target(out);
             }
             self.send_self_fence(out);
+        }
+    }
+
+    /// Asks again for the responses that the operation waits for. A run request is never repeated,
+    /// because earlier releases would run the device twice.
+    fn poll_peers(&mut self, now: Now, out: &mut StepOutput) {
+        self.poll_at = now.mono.plus(POLL_INTERVAL_MS);
+        let record = self.record(now);
+        if let Some(current) = &mut self.current {
+            current.is_polled = true;
+            let cancel = (self.withdrawn && !self.level_begun).then_some(current.request_id);
+            let update = OperationUpdate { record, cancel };
+            out.send(&current.peer, Message::Notice(update));
+        } else if self.phase == Phase::Querying {
+            for (peer, request_id) in &self.unanswered {
+                out.send(peer, query_message(&self.request, *request_id));
+            }
         }
     }
 
@@ -362,7 +398,8 @@ impl Operation {
             Phase::Watchdog(wait) => Some(wait.next_wake()),
             Phase::Executing => self.current.as_ref().map(|current| current.until),
         };
-        phase.into_iter().chain(self.total_until).min()
+        let timers = [phase, self.total_until, Some(self.poll_at)];
+        timers.into_iter().flatten().min()
     }
 
     /// Returns the operation's history record.
@@ -653,7 +690,9 @@ impl Operation {
             delay,
         };
         let until = now.mono.plus(with_margin(duration_ms.max(1)));
+        self.poll_at = now.mono.plus(POLL_INTERVAL_MS);
         self.current = Some(RunningStep {
+            is_polled: false,
             request_id,
             peer: peer.clone(),
             step,

@@ -69,12 +69,10 @@ impl Jobs {
         self.cancelled.truncate(MAX_CANCELLATIONS - 1);
         self.cancelled.push_front((operation.clone(), request));
         self.jobs.retain_mut(|job| match &job.kind {
-            JobKind::Fence {
-                to, op, request_id, ..
-            } if op == operation && *request_id == request => {
+            JobKind::Fence { op, request_id, .. } if op == operation && *request_id == request => {
                 if job.run.is_none() {
-                    let response = FencerResponse::Ran(Err(Failure::withdrawn()));
-                    out.send(to, Message::Answer(*request_id, response));
+                    self.results
+                        .send(op, request, Err(Failure::withdrawn()), out);
                 }
                 job.attempts_left = 1;
                 job.run.is_some()

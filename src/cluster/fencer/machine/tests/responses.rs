@@ -21,3 +21,36 @@ fn result_for_an_earlier_daemon_does_not_complete_an_operation() {
     net.finish_run(0);
     assert_eq!(net.log(), "h1: done h4 by h2");
 }
+
+#[test]
+fn lost_result_is_repeated_without_running_the_device_again() {
+    let mut net = cluster();
+    net.fence("h1", "h3", Action::Off);
+    net.disconnected.insert("h1".into());
+    net.finish_run(0);
+    net.disconnected.clear();
+    assert_eq!(net.log(), "h2: f off h3");
+    net.advance_to(5_000);
+    assert_eq!(net.log(), "h1: done h3 by h2");
+}
+
+#[test]
+fn lost_device_offer_is_requested_again() {
+    let mut net = cluster();
+    net.disconnected.insert("h1".into());
+    net.fence("h1", "h3", Action::Off);
+    net.disconnected.clear();
+    assert_eq!(net.log(), "");
+    net.advance_to(5_000);
+    assert_eq!(net.log(), "h2: f off h3");
+}
+
+#[test]
+fn lost_poll_does_not_abandon_a_running_device() {
+    let mut net = cluster();
+    net.fence("h1", "h3", Action::Off);
+    net.advance_to(5_000);
+    net.send_event("h1", Event::Unreachable("h2".into()));
+    net.finish_run(0);
+    assert_eq!(net.log(), "h2: f off h3; h1: done h3 by h2");
+}
