@@ -12,6 +12,8 @@ pub mod sbd;
 
 pub mod raft;
 
+mod op_digest;
+
 pub mod coordinator;
 pub mod presence;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 32] = [
+const ORDER: [&str; 33] = [
     "seeded",
     "terms",
     "xml",
@@ -28,6 +28,7 @@ const ORDER: [&str; 32] = [
     "in_process",
     "agents",
     "raft",
+    "op_digest",
     "presence",
     "coordinator",
     "executor",

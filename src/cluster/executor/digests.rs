@@ -2,7 +2,6 @@
 //! decide whether a reload is enough. // rules/cluster §13.3
 
 use crate::terms::Verb;
-use crate::xml;
 
 use super::types::{Digests, Metadata, OperationCommand};
 
@@ -103,17 +102,8 @@ fn format_name_list(names: &[&str]) -> String {
 
 /// Computes the digest of the digestible parameters that `keep` selects. // rules/cluster §4
 fn digest(command: &OperationCommand, keep: impl Fn(&str) -> bool) -> String {
-    let is_digestible = |name: &str| match name {
-        "CRM_meta_timeout" => command.recurring(),
-        "id" | "crm_feature_set" | "op-digest" | "on_node" | "on_node_uuid"
-        | "pcmk_external_ip" => false,
-        other => !other.starts_with("CRM_meta_"),
-    };
-    let is_included =
-        |name: &str| is_digestible(name) && (name == "CRM_meta_timeout" || keep(name));
-    let params = command
-        .params
-        .iter()
-        .map(|(name, value)| (name.as_str(), value.as_str()));
-    xml::digest::operation(params.filter(|(name, _)| is_included(name)))
+    let params = command.params.iter();
+    let params = params.map(|(name, value)| (name.as_str(), value.as_str()));
+    let kept = params.filter(|(name, _)| *name == "CRM_meta_timeout" || keep(name));
+    crate::op_digest::of(&command.op, kept)
 }

@@ -96,6 +96,12 @@ fn history_location(action: &Action) -> Option<NodeIdentity> {
 fn execution(action: &Action, key: &TransitionKey) -> Option<record::Execution> {
     let (op, node, rsc) = (action.op()?, action.node.as_ref()?, action.rsc.as_ref()?);
     let pair = |a: &str, b: &str| Some((action.meta(a)?.to_owned(), action.meta(b)?.to_owned()));
+    // Without the digest, the policy would take the entry for a parameter change.
+    let params = action.attributes.iter().chain(&action.params);
+    let digests = record::Digests {
+        all: crate::op_digest::of(&op, params.map(|(name, value)| (&**name, &**value))),
+        ..record::Digests::default()
+    };
     Some(record::Execution {
         agent: AgentName::new(&rsc.class, rsc.provider.as_deref(), &rsc.kind),
         op,
@@ -107,7 +113,7 @@ fn execution(action: &Action, key: &TransitionKey) -> Option<record::Execution> 
         last_rc_change_s: None,
         exec_ms: None,
         queue_ms: None,
-        digests: record::Digests::default(),
+        digests,
         feature_set: action
             .attribute("crm_feature_set")
             .unwrap_or_default()

@@ -10,6 +10,7 @@ use crate::terms::{AgentName, Disks, ExecStatus, OcfExit, OpKey};
 use crate::xml::Element;
 
 mod authority;
+mod failures;
 mod foreign_operations;
 mod incarnations;
 mod node_loss;
