@@ -725,7 +725,16 @@ impl CoordinatorMachine {
                 }
             }
             (_, Ok(())) => {}
-            (_, Err(reason)) => self.abort(Abort::restart("CIB update failed"), &reason, effects),
+            (purpose, Err(reason)) => {
+                // Nothing else would end the action before its timeout.
+                if let WritePurpose::Confirms(action, transition) = purpose
+                    && let State::Executing(t) = &mut self.state
+                    && t.number == transition
+                {
+                    t.execution.fail(action);
+                }
+                self.abort(Abort::restart("CIB update failed"), &reason, effects);
+            }
         }
     }
 }

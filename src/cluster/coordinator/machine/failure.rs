@@ -3,10 +3,11 @@
 //! result. // rules/cluster §11
 
 use super::*;
-use crate::cib::Op;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record::{self, FailCountOffsets};
+use crate::cib::{Op, Target};
 use crate::terms::{AgentName, ExecStatus, OcfExit};
+use crate::xml::Element;
 use crate::xml::xpath::literal;
 
 /// Returns the write for a `clear_failcount` action, which removes the fail counts and the
@@ -20,9 +21,36 @@ pub(super) fn clear_failcount_command(cib: &Cib, action: &Action) -> Option<Comm
     let op = op.as_ref().map(|(task, interval_ms)| (task, *interval_ms));
     let mut cleared = record::failures_cleared(&identity, &rsc.id, op);
     if let Op::CommitTransaction(parts) = &mut cleared.op {
+        if join::state_by_id(cib, &identity.id).is_some() {
+            parts.insert(0, require_no_new_failure(cib, &identity, &rsc.id));
+        }
         parts.extend(delete_failed_monitor(cib, &identity, &rsc.id, op));
     }
     Some(cleared)
+}
+
+fn last_failure<'a>(cib: &'a Cib, node: &NodeIdentity, rsc: &RscId) -> Option<&'a Element> {
+    cib_diff::resources_of(join::state_by_id(cib, &node.id)?)?
+        .child_by_id("lrm_resource", rsc.as_str())?
+        .child_by_id("lrm_rsc_op", &format!("{rsc}_last_failure_0"))
+}
+
+/// Returns a precondition that fails if the resource has a failure that `cib` does not show yet.
+/// The executor reports a failure once, so clearing it unseen would leave the resource down.
+fn require_no_new_failure(cib: &Cib, node: &NodeIdentity, rsc: &RscId) -> Command {
+    let mut is_new = format!("@id={}", literal(&format!("{rsc}_last_failure_0")));
+    if let Some(known) = last_failure(cib, node, rsc) {
+        let is_known: Vec<String> = ["id", "call-id", "transition-magic", "last-rc-change"]
+            .iter()
+            .filter_map(|name| Some(format!("@{name}={}", literal(known.get(name)?))))
+            .collect();
+        is_new += &format!(" and not({})", is_known.join(" and "));
+    }
+    let xpath = node.xpath(&format!(
+        "[not(lrm/lrm_resources/lrm_resource/lrm_rsc_op[{is_new}])]"
+    ));
+    let unchanged = Element::new("node_state").with("id", &node.id);
+    Command::new(Op::Modify, Target::XPath(xpath), Some(unchanged))
 }
 
 /// Returns the write that deletes the entry of the recurring operation whose failure is being
@@ -35,9 +63,7 @@ fn delete_failed_monitor(
     rsc: &RscId,
     only: Option<(&Verb, u64)>,
 ) -> Option<Command> {
-    let history = cib_diff::resources_of(join::state_by_id(cib, &node.id)?)?
-        .child_by_id("lrm_resource", rsc.as_str())?;
-    let failure = history.child_by_id("lrm_rsc_op", &format!("{rsc}_last_failure_0"))?;
+    let failure = last_failure(cib, node, rsc)?;
     let op: OpKey = failure.get("operation_key")?.parse().ok()?;
     let is_cleared = only.is_none_or(|only| only == (&op.task, op.interval_ms));
     (op.interval_ms > 0 && is_cleared).then(|| {

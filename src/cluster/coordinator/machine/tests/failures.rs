@@ -18,3 +18,30 @@ fn entry_for_an_unanswered_start_has_the_digest_of_its_parameters() {
         assert_eq!(entry.get("op-digest"), Some(digest.as_str()));
     }
 }
+
+#[test]
+fn clearing_a_failure_keeps_one_that_is_committed_first() {
+    for earlier_rc in [0, 1] {
+        let mut w = World::new(&[]);
+        w.lead();
+        let mut monitor = run(1, "monitor", 1, &[]);
+        let interval = ("CRM_meta_interval".into(), "10000".into());
+        monitor.action.attributes.push(interval);
+        let mut clear = monitor.clone();
+        (clear.action.kind, clear.action.task) = (ActionKind::Cluster, Task::ClearFailures);
+        w.plan(vec![monitor]);
+        let monitor = w.commands.remove(0);
+        w.result(&monitor, earlier_rc);
+        w.settle();
+        w.step(Event::Missed);
+        w.delayed_writes = Some(Vec::new());
+        w.plan(vec![clear]);
+        let plans = w.plan_requests.len();
+        w.result(&monitor, 7);
+        w.commit_delayed_writes();
+        let failure = w.cib.root().find_id("vip_last_failure_0");
+        assert_eq!(failure.and_then(|it| it.get("rc-code")), Some("7"));
+        assert!(w.attribute("1", "fail-count-vip#monitor_10000").is_some());
+        assert!(w.plan_requests.len() > plans, "recovery begins at once");
+    }
+}
