@@ -179,6 +179,8 @@ enum WritePurpose {
     Release(NodeId),
     /// Completes an action of the graph once committed.
     Confirms(ActionId, i64),
+    /// Outdates a node's unfencing. Its fencing is requested once that is committed.
+    BeforeFencing(TransitionKey, NodeName),
     /// Records a member's fencing, and completes the action that requested it, if any.
     Fenced(NodeId, Option<(ActionId, i64)>),
     /// Updates the `have-watchdog` option.
@@ -723,6 +725,9 @@ impl CoordinatorMachine {
                 if matches!(&self.state, State::Executing(t) if t.number == transition) {
                     self.confirm(action);
                 }
+            }
+            (WritePurpose::BeforeFencing(key, target), result) => {
+                self.resume_fencing(key, target, result, effects);
             }
             (_, Ok(())) => {}
             (purpose, Err(reason)) => {

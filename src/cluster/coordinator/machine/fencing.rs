@@ -40,6 +40,10 @@ impl CoordinatorMachine {
             }
         } else if self.needs_handover(action) {
             self.hand_over(now, action, effects);
+        } else if matches!(self.authority, CommandAuthority::Alone(_)) {
+            self.fail_action(action.id, "no quorum: fencing is not allowed", effects);
+        } else if let Some(command) = self.unfencing_invalidation(action) {
+            self.write(WritePurpose::BeforeFencing(key, target), command, effects);
         } else {
             self.request_fencing(key, action, target, effects);
         }
@@ -52,10 +56,6 @@ impl CoordinatorMachine {
         target: NodeName,
         effects: &mut Vec<Effect>,
     ) {
-        if matches!(self.authority, CommandAuthority::Alone(_)) {
-            self.fail_action(action.id, "no quorum: fencing is not allowed", effects);
-            return;
-        }
         let fencing_target = FencingTarget {
             latest_incarnation: self.latest_incarnation_of(&target),
             recorded_incarnation: self.incarnation_of(&target),
@@ -68,9 +68,6 @@ impl CoordinatorMachine {
         t.fencing_targets.insert(action.id, fencing_target);
         let timeout_ms = t.execution.graph.fencing_timeout.ms;
         let fence_action = action.fencing_op().unwrap_or(FenceAction::Reboot);
-        if fence_action.kills() {
-            self.invalidate_unfencing(action, effects);
-        }
         effects.push(Effect::Say(format!(
             "requesting fencing of node {target} ({fence_action})"
         )));
@@ -99,12 +96,53 @@ impl CoordinatorMachine {
         effects.extend(targets.map(Effect::Withdraw));
     }
 
-    /// Makes the policy unfence a node again if it returns before its fencing is confirmed. A
-    /// fabric device may have cut off its storage even if the agent fails or the result is lost.
-    fn invalidate_unfencing(&mut self, fencing: &Action, effects: &mut Vec<Effect>) {
+    /// Returns the write that makes the policy unfence a node again if it returns before its fencing
+    /// is confirmed. A fabric device may cut off its storage even if the agent fails or this leader
+    /// is deposed, so the write must be committed before the device runs.
+    fn unfencing_invalidation(&self, fencing: &Action) -> Option<Command> {
         let commands = join::outdated_unfencing_commands(&self.cib, fencing);
-        if !commands.is_empty() {
-            self.write(WritePurpose::Other, transaction(commands), effects);
+        (unfenced_node(fencing).is_none() && !commands.is_empty()).then(|| transaction(commands))
+    }
+
+    /// Requests the fencing that has waited for its [`WritePurpose::BeforeFencing`] write, or fails
+    /// it, unless the action has ended meanwhile.
+    pub(super) fn resume_fencing(
+        &mut self,
+        key: TransitionKey,
+        target: NodeName,
+        written: Result<(), String>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let (Some(id), State::Executing(t)) = (self.current_action_id(&key), &self.state) else {
+            return;
+        };
+        let Some(action) = t.execution.in_flight().find(|it| it.id == id).cloned() else {
+            return;
+        };
+        match written {
+            Ok(()) => self.request_fencing(key, &action, target, effects),
+            Err(reason) => self.fail_action(id, &reason, effects),
+        }
+    }
+
+    /// Fails the fencing of a node that has not been requested yet, so that it is planned again.
+    pub(super) fn cancel_unrequested_fencing(
+        &mut self,
+        node: &NodeName,
+        effects: &mut Vec<Effect>,
+    ) {
+        let waiting = self.writes.values().filter_map(|purpose| match purpose {
+            WritePurpose::BeforeFencing(key, target) if target == node => {
+                self.current_action_id(key)
+            }
+            _ => None,
+        });
+        for id in waiting.collect::<Vec<_>>() {
+            self.fail_action(
+                id,
+                &format!("the state of {node} changed before its fencing"),
+                effects,
+            );
         }
     }
 
@@ -211,6 +249,7 @@ impl CoordinatorMachine {
         if !matches!(self.authority, CommandAuthority::Leader(_)) || is_unknown_node {
             return;
         }
+        self.cancel_unrequested_fencing(target, effects);
         if let Some(id) = id.filter(|_| is_already_fenced) {
             // The node is already recorded as fenced, but this fencing may still require writes in
             // two cases. If the earlier fencing was a watchdog reset, the node still owns the

@@ -227,6 +227,7 @@ impl CoordinatorMachine {
             Some(PeerLiveness::Silent { .. } | PeerLiveness::Expired)
         ) {
             self.fencing_failures.remove(&name);
+            self.cancel_unrequested_fencing(&name, effects);
             effects.push(Effect::Withdraw(name.clone()));
         }
         if self.awaits_reboot(id) {

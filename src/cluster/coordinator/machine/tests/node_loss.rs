@@ -212,9 +212,8 @@ fn leader_that_loses_its_majority_withdraws_its_fencing() {
     assert!(effects.iter().any(is_withdrawal));
 }
 
-/// The device may cut off the storage although its agent times out.
-#[test]
-fn fabric_fencing_outdates_the_unfencing_before_its_result_is_known() {
+/// Returns a cluster with delayed writes that has planned to fence h2, which was unfenced.
+fn planned_fabric_fencing() -> World {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     let identity = NodeIdentity::new(2, "h2");
@@ -228,7 +227,30 @@ fn fabric_fencing_outdates_the_unfencing_before_its_result_is_known() {
     }
     w.settle();
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.delayed_writes = Some(Vec::new());
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
+    w
+}
+
+#[test]
+fn node_that_returns_before_its_fabric_fencing_is_requested_is_spared() {
+    let mut w = planned_fabric_fencing();
+    let plans = w.plan_requests.len();
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 20 },
+    ));
+    w.commit_delayed_writes();
+    assert!(w.fenced.is_empty());
+    assert!(w.plan_requests.len() > plans);
+}
+
+/// The device may cut off the storage although its agent times out or the leader is deposed.
+#[test]
+fn fabric_fencing_waits_until_the_unfencing_is_outdated() {
+    let mut w = planned_fabric_fencing();
+    assert!(w.fenced.is_empty());
+    w.commit_delayed_writes();
     assert_eq!(w.fenced.len(), 1);
     let values = ["#node-unfenced", "#digests-all", "#digests-secure"];
     let values = values.map(|name| w.attribute("2", name).unwrap_or_default());
