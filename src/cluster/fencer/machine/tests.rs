@@ -258,8 +258,9 @@ fn unresponsive_peer_is_awaited_until_unreachable() {
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
     net.disconnected.insert("h2".into());
     net.fence("h1", "h3", Action::Off);
+    net.advance_to(11_999);
     assert_eq!(net.log(), "", "h2 may have a verified device");
-    let next = net.nodes[&NodeName::from("h1")].next_wake(Mono(0));
+    let next = net.nodes[&NodeName::from("h1")].next_wake(Mono(net.ms));
     assert_eq!(next, Some(Mono(12_000)));
     net.send_event("h1", Event::Unreachable("h2".into()));
     assert_eq!(net.log(), "h1: f off h3");

@@ -15,6 +15,7 @@ fn retries_pause_with_a_backoff() {
     net.log();
     for retry_ms in [1_000, 3_000, 7_000] {
         net.finish_run(1);
+        net.advance_to(retry_ms - 1);
         assert_eq!(net.log(), "");
         assert_eq!(
             net.nodes["h1"].next_wake(Mono(net.ms)),
