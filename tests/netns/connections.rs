@@ -17,7 +17,7 @@ impl<'a> Talk<'a> {
     /// Starts servers that reply with their host name on port 80. Reports a skip and returns `None`
     /// if a prerequisite is missing.
     pub(crate) fn begin(lab: &'a Lab, servers: &[&str]) -> Option<Self> {
-        for program in [PYTHON, "/usr/sbin/nft"] {
+        for program in [PYTHON, "/usr/sbin/nft", "/bin/ss"] {
             if !std::path::Path::new(program).exists() {
                 crate::skip(&format!("{program} is not installed"));
                 return None;
@@ -34,14 +34,17 @@ impl<'a> Talk<'a> {
             start(host, ["serve", host]);
         }
         start(CLIENT, ["hold", &control]);
-        let is_ready = "for i in $(seq 100); do [ -S $0 ] && exit; sleep 0.05; done; exit 1";
-        let argv = ["sh", "-c", is_ready, &control];
-        let ready = lab.run(CLIENT, &argv, &[], Duration::from_secs(10));
-        assert_eq!(
-            ready.unwrap().code,
-            0,
-            "the connection client did not start"
-        );
+        let await_listener = |host: &str, ss_arguments: &str| {
+            let what = format!("talk.py listens on {host}");
+            crate::vrrp::until(&what, Duration::from_secs(30), || {
+                let sockets = crate::vip::shell(lab, host, &format!("ss -Hln {ss_arguments}"));
+                sockets.contains("LISTEN")
+            });
+        };
+        for host in servers {
+            await_listener(host, "-t sport = :80");
+        }
+        await_listener(CLIENT, &format!("-x src {control}"));
         Some(Self {
             lab,
             program,
