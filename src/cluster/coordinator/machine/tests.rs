@@ -342,29 +342,6 @@ fn demotion_and_stop_of_a_second_copy_do_not_wait_for_a_new_node() {
     }
 }
 
-/// A failure can expire before the resource is recovered. The monitor's earlier success must not
-/// then pass for the resource's state.
-#[test]
-fn clearing_a_monitor_failure_deletes_the_entry_of_that_monitor() {
-    let mut w = World::new(&[]);
-    w.lead();
-    let mut monitor = run(1, "monitor", 1, &[]);
-    let interval = ("CRM_meta_interval".into(), "10000".into());
-    monitor.action.attributes.push(interval);
-    let mut clear = monitor.clone();
-    (clear.action.kind, clear.action.task) = (ActionKind::Cluster, Task::ClearFailures);
-    w.plan(vec![monitor]);
-    let monitor = Arc::clone(&w.commands[0]);
-    w.result(&monitor, 0);
-    w.result(&monitor, 7);
-    let has_entry = |w: &World| w.cib.root().find_id("vip_monitor_10000").is_some();
-    w.settle();
-    w.step(Event::Missed);
-    assert!(has_entry(&w));
-    w.plan(vec![clear]);
-    assert!(!has_entry(&w));
-}
-
 /// A plan made between the stop and the start would place the resource without its stickiness.
 #[test]
 fn restart_continues_after_it_has_cleared_the_record_of_a_probe() {

@@ -2,6 +2,20 @@
 
 use super::*;
 
+/// Returns a cluster that has sent a monitor, that command, and an action that clears its failure.
+fn monitored() -> (World, Arc<ActionCommand>, Synapse) {
+    let mut w = World::new(&[]);
+    w.lead();
+    let mut monitor = run(1, "monitor", 1, &[]);
+    let interval = ("CRM_meta_interval".into(), "10000".into());
+    monitor.action.attributes.push(interval);
+    let mut clear = monitor.clone();
+    (clear.action.kind, clear.action.task) = (ActionKind::Cluster, Task::ClearFailures);
+    w.plan(vec![monitor]);
+    let monitor = w.commands.remove(0);
+    (w, monitor, clear)
+}
+
 #[test]
 fn entry_for_an_unanswered_start_has_the_digest_of_its_parameters() {
     let lost = Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true });
@@ -22,15 +36,7 @@ fn entry_for_an_unanswered_start_has_the_digest_of_its_parameters() {
 #[test]
 fn clearing_a_failure_keeps_one_that_is_committed_first() {
     for earlier_rc in [0, 1] {
-        let mut w = World::new(&[]);
-        w.lead();
-        let mut monitor = run(1, "monitor", 1, &[]);
-        let interval = ("CRM_meta_interval".into(), "10000".into());
-        monitor.action.attributes.push(interval);
-        let mut clear = monitor.clone();
-        (clear.action.kind, clear.action.task) = (ActionKind::Cluster, Task::ClearFailures);
-        w.plan(vec![monitor]);
-        let monitor = w.commands.remove(0);
+        let (mut w, monitor, clear) = monitored();
         w.result(&monitor, earlier_rc);
         w.settle();
         w.step(Event::Missed);
@@ -44,4 +50,19 @@ fn clearing_a_failure_keeps_one_that_is_committed_first() {
         assert!(w.attribute("1", "fail-count-vip#monitor_10000").is_some());
         assert!(w.plan_requests.len() > plans, "recovery begins at once");
     }
+}
+
+/// A failure can expire before the resource is recovered. The monitor's earlier success must not
+/// then pass for the resource's state.
+#[test]
+fn clearing_a_monitor_failure_deletes_the_entry_of_that_monitor() {
+    let (mut w, monitor, clear) = monitored();
+    w.result(&monitor, 0);
+    w.result(&monitor, 7);
+    let has_entry = |w: &World| w.cib.root().find_id("vip_monitor_10000").is_some();
+    w.settle();
+    w.step(Event::Missed);
+    assert!(has_entry(&w));
+    w.plan(vec![clear]);
+    assert!(!has_entry(&w));
 }
