@@ -226,13 +226,15 @@ impl Operation {
         true
     }
 
-    /// Handles a message that did not reach a peer. A lost poll does not end the step: the device
-    /// may be acting, and another peer would fence the target a second time.
-    pub(super) fn on_delivery_failed(&mut self, peer: &NodeName) {
-        match &mut self.current {
-            Some(step) if step.peer == *peer && step.is_polled => step.is_polled = false,
-            _ => self.on_peer_unreachable(peer),
-        }
+    /// Returns whether a poll can account for a failed delivery to this peer, once for each poll.
+    pub(super) fn take_poll(&mut self, peer: &NodeName) -> bool {
+        let step = self.current.as_mut().filter(|step| step.peer == *peer);
+        step.is_some_and(|step| std::mem::take(&mut step.is_polled))
+    }
+
+    /// Whether a peer has been asked to run a device and has not responded yet.
+    pub(super) fn awaits_result(&self) -> bool {
+        self.current.is_some()
     }
 
     /// Handles a peer that is unreachable or has left.

@@ -54,3 +54,22 @@ fn lost_poll_does_not_abandon_a_running_device() {
     net.finish_run(0);
     assert_eq!(net.log(), "h2: f off h3; h1: done h3 by h2");
 }
+
+#[test]
+fn lost_polls_of_several_operations_abandon_none_of_them() {
+    let mut net = cluster();
+    for target in ["h3", "h4"] {
+        net.fence("h1", target, Action::Off);
+    }
+    net.advance_to(5_000);
+    net.log();
+    let mut fail_delivery = || {
+        net.send_event("h1", Event::Unreachable("h2".into()));
+        net.log()
+    };
+    assert_eq!([fail_delivery(), fail_delivery()], ["", ""]);
+    assert!(
+        fail_delivery().contains("not reachable"),
+        "this was no poll"
+    );
+}
