@@ -33,7 +33,7 @@ pub struct Config {
 /// A request from the fencer to the daemon.
 #[derive(Debug)]
 pub enum FencerOutput {
-    /// A message for another node's fencer. A delivery failure returns as [`Event::Unreachable`].
+    /// A message for another node's fencer. A delivery failure returns as an [`Event`].
     Send(NodeName, Message),
     /// Fencing requested on this node has finished.
     Done(Request, OpId, Outcome),

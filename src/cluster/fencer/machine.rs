@@ -219,12 +219,11 @@ impl Machine {
             Event::Renewing(nodes) => self.renewing = nodes,
             Event::Message(from, message) => self.on_message(now, from, message, out),
             Event::Unreachable(peer) => {
-                // A lost poll ends no step: the device may be acting, and another peer would fence
-                // the target a second time.
-                let was_poll = self.operations.iter_mut().any(|op| op.take_poll(&peer));
-                (self.operations.iter_mut())
-                    .filter(|op| !(was_poll && op.awaits_result()))
-                    .for_each(|op| op.on_peer_unreachable(&peer));
+                (self.operations.iter_mut()).for_each(|op| op.on_peer_unreachable(&peer));
+                self.tools.mark_peer_done(&peer);
+            }
+            Event::Undelivered(peer, message) => {
+                (self.operations.iter_mut()).for_each(|op| op.on_undelivered(&peer, &message));
                 self.tools.mark_peer_done(&peer);
             }
             Event::Ended {

@@ -114,8 +114,6 @@ struct RunningStep {
     peer: NodeName,
     step: Step,
     until: Mono,
-    /// Whether the next delivery failure may be that of a poll.
-    is_polled: bool,
 }
 
 impl Operation {
@@ -226,15 +224,23 @@ impl Operation {
         true
     }
 
-    /// Returns whether a poll can account for a failed delivery to this peer, once for each poll.
-    pub(super) fn take_poll(&mut self, peer: &NodeName) -> bool {
-        let step = self.current.as_mut().filter(|step| step.peer == *peer);
-        step.is_some_and(|step| std::mem::take(&mut step.is_polled))
-    }
-
-    /// Whether a peer has been asked to run a device and has not responded yet.
-    pub(super) fn awaits_result(&self) -> bool {
-        self.current.is_some()
+    /// Stops waiting for a peer if it did not receive this operation's request. A lost poll ends no
+    /// step: the device may be acting, and another peer would fence the target a second time.
+    pub(super) fn on_undelivered(&mut self, peer: &NodeName, message: &Message) {
+        let step = self.current.as_ref().map(|step| step.request_id);
+        let ends_step = match message {
+            Message::Query(query) if self.unanswered.get(peer) == Some(&query.ask) => {
+                self.unanswered.remove(peer);
+                false
+            }
+            Message::Run(run) => step == Some(run.ask),
+            // Once the operation has ended, the peer cannot confirm its delayed job.
+            Message::Notice(update) => self.withdrawn && update.cancel == step,
+            _ => false,
+        };
+        if ends_step {
+            self.on_step_failed(Failure::Unreachable(peer.clone()));
+        }
     }
 
     /// Handles a peer that is unreachable or has left.
@@ -342,8 +348,7 @@ impl Operation {
     fn poll_peers(&mut self, now: Now, out: &mut StepOutput) {
         self.poll_at = now.mono.plus(POLL_INTERVAL_MS);
         let record = self.record(now);
-        if let Some(current) = &mut self.current {
-            current.is_polled = true;
+        if let Some(current) = &self.current {
             let cancel = (self.withdrawn && !self.level_begun).then_some(current.request_id);
             let update = OperationUpdate { record, cancel };
             out.send(&current.peer, Message::Notice(update));
@@ -694,7 +699,6 @@ impl Operation {
         let until = now.mono.plus(with_margin(duration_ms.max(1)));
         self.poll_at = now.mono.plus(POLL_INTERVAL_MS);
         self.current = Some(RunningStep {
-            is_polled: false,
             request_id,
             peer: peer.clone(),
             step,

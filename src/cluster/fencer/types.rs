@@ -549,8 +549,11 @@ pub enum Event {
     Renewing(BTreeSet<NodeName>),
     /// A message from another fencer.
     Message(NodeName, Message),
-    /// A message to a fencer could not be delivered.
+    /// A fencer cannot be reached: all requests to it fail.
     Unreachable(NodeName),
+    /// This message to a fencer could not be delivered.
+    #[doc(hidden)]
+    Undelivered(NodeName, Message),
     /// An agent run finished.
     Ended {
         /// The run.

@@ -196,8 +196,9 @@ impl Router {
         let Some(to) = to else { return };
         let (peers, fencer) = (self.peers.clone(), self.fencer.clone());
         tokio::spawn(async move {
-            if peers.call(to, &PeerRequest::Fencer(message)).await.is_err() {
-                fencer.send(fencer::Event::Unreachable(name)).await;
+            let request = PeerRequest::Fencer(message.clone());
+            if peers.call(to, &request).await.is_err() {
+                fencer.send(fencer::Event::Undelivered(name, message)).await;
             }
         });
     }

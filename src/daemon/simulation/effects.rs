@@ -384,7 +384,7 @@ impl World {
                         self.schedule_daemon_event(
                             n,
                             300,
-                            DaemonEvent::Fencer(fencer::Event::Unreachable(name)),
+                            DaemonEvent::Fencer(fencer::Event::Undelivered(name, message)),
                         );
                     }
                 }

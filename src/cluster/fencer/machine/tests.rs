@@ -19,6 +19,8 @@ struct Network {
     nodes: BTreeMap<NodeName, Machine>,
     /// Nodes whose fencer receives no messages.
     disconnected: BTreeSet<NodeName>,
+    /// The messages that disconnected nodes did not receive: sender, recipient, message.
+    lost: Vec<(NodeName, NodeName, Message)>,
     /// Unfinished agent runs: node, run id, call.
     runs: Vec<(NodeName, RunId, AgentRun)>,
     log: Vec<String>,
@@ -36,6 +38,7 @@ impl Network {
         let mut net = Self {
             nodes: names.iter().map(machine).collect(),
             disconnected: BTreeSet::new(),
+            lost: Vec::new(),
             runs: Vec::new(),
             log: Vec::new(),
             run_requests: Vec::new(),
@@ -95,7 +98,7 @@ impl Network {
                     Effect::Send(to, message) if !self.disconnected.contains(&to) => {
                         todo.push_back((to, Event::Message(node.clone(), message)));
                     }
-                    Effect::Send(..) => {}
+                    Effect::Send(to, message) => self.lost.push((node.clone(), to, message)),
                     Effect::ReadFeatures(agent) => {
                         let features = Some(self.features.clone());
                         todo.push_back((node.clone(), Event::Features(agent, features)));
@@ -131,6 +134,14 @@ impl Network {
                     Effect::Ended(_) | Effect::Changed => {}
                 }
             }
+        }
+    }
+
+    /// Reports each lost message to its sender.
+    fn report_lost_messages(&mut self) {
+        assert!(!self.lost.is_empty());
+        for (from, to, message) in std::mem::take(&mut self.lost) {
+            self.send_event(from.as_str(), Event::Undelivered(to, message));
         }
     }
 

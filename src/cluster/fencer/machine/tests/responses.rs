@@ -46,30 +46,39 @@ fn lost_device_offer_is_requested_again() {
 }
 
 #[test]
-fn lost_poll_does_not_abandon_a_running_device() {
+fn lost_polls_abandon_no_running_device() {
     let mut net = cluster();
-    net.fence("h1", "h3", Action::Off);
+    for target in ["h3", "h4"] {
+        net.fence("h1", target, Action::Off);
+    }
+    net.disconnected.insert("h2".into());
     net.advance_to(5_000);
-    net.send_event("h1", Event::Unreachable("h2".into()));
+    net.report_lost_messages();
     net.finish_run(0);
     assert_eq!(net.log(), "h2: f off h3; h1: done h3 by h2");
 }
 
 #[test]
-fn lost_polls_of_several_operations_abandon_none_of_them() {
+fn lost_query_ends_only_its_own_operation() {
     let mut net = cluster();
-    for target in ["h3", "h4"] {
-        net.fence("h1", target, Action::Off);
-    }
+    net.fence("h1", "h3", Action::Off);
+    net.disconnected.insert("h2".into());
+    net.fence("h1", "h4", Action::Off);
+    net.report_lost_messages();
+    assert!(net.log().starts_with("h2: f off h3; h1: done h4 failed"));
+    net.finish_run(0);
+    assert_eq!(net.log(), "h1: done h3 by h2");
+}
+
+#[test]
+fn lost_run_request_ends_only_its_own_step() {
+    let mut net = cluster();
+    net.fence("h1", "h3", Action::Off);
     net.advance_to(5_000);
-    net.log();
-    let mut fail_delivery = || {
-        net.send_event("h1", Event::Unreachable("h2".into()));
-        net.log()
-    };
-    assert_eq!([fail_delivery(), fail_delivery()], ["", ""]);
-    assert!(
-        fail_delivery().contains("not reachable"),
-        "this was no poll"
-    );
+    net.fence("h1", "h4", Action::Off);
+    let request = net.run_requests.pop().expect("the request for h4");
+    net.send_event("h1", Event::Undelivered("h2".into(), Message::Run(request)));
+    assert!(net.log().starts_with("h2: f off h3; h1: done h4 failed"));
+    net.finish_run(0);
+    assert!(net.log().ends_with("h1: done h3 by h2"));
 }

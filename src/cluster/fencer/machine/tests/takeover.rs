@@ -149,7 +149,7 @@ fn delayed_fencing_does_not_run_if_its_cancellation_was_lost() {
     let lose_cancellation = |net: &mut Network| {
         net.disconnected.insert("h2".into());
         net.withdraw();
-        net.send_event("h1", Event::Unreachable("h2".into()));
+        net.report_lost_messages();
     };
     assert_eq!(run_after(lose_cancellation), (0, 0));
     assert_eq!(
