@@ -29,11 +29,13 @@ use super::types::{
 
 mod agent_metadata;
 mod dispatch;
+mod journal_store;
 mod logging;
 
 pub use agent_metadata::metadata_text;
 use agent_metadata::read_metadata;
 use dispatch::AttributeReader;
+use journal_store::JournalStore;
 use logging::{log_failure, log_output, log_success, record_result_metrics};
 
 /// Executor configuration.
@@ -240,8 +242,12 @@ pub fn start_with_agent_registry(
     let agent_output = Arc::<AgentOutputStore>::default();
     let (calls, first_call) =
         CallIdAllocator::open(config.state_dir.join("call-id"), config.last_call);
+    let mut machine = Machine::new(config.limit, first_call);
+    let (journal_store, journal) = JournalStore::open(registry_dir.join("operations"));
+    machine.journal = journal;
     let driver = ExecutorDriver {
-        machine: Machine::new(config.limit, first_call),
+        machine,
+        journal_store,
         newest_term,
         metadata_cache: BTreeMap::new(),
         pending_versions: BTreeMap::new(),
@@ -315,6 +321,7 @@ fn create_directories(config: &Config) {
 
 struct ExecutorDriver {
     machine: Machine,
+    journal_store: JournalStore,
     newest_term: Arc<AtomicU64>,
     /// Cached metadata, with the version of the agent file that it was read from.
     metadata_cache: BTreeMap<AgentName, (FileVersion, Arc<Metadata>)>,
@@ -387,6 +394,7 @@ impl ExecutorDriver {
 
         // Persist the counter before any effect of this step exposes a new call id.
         self.calls.record_used(self.machine.last_call());
+        self.journal_store.save(&self.machine.journal);
         let mut reports = Vec::new();
         let (mut undelivered, mut to_kill) = (BTreeMap::new(), Vec::new());
         for effect in effects {
@@ -447,7 +455,7 @@ impl ExecutorDriver {
             }
         }
         if !to_kill.is_empty() {
-            self.kill_remaining_processes(to_kill);
+            tokio::task::spawn_blocking(self.process_killer(to_kill));
         }
         if !reports.is_empty() {
             // A closed channel means that the daemon is going down.
@@ -494,6 +502,8 @@ impl ExecutorDriver {
             .flat_map(|(_, it)| &it.parameters)
             .filter(|it| it.private);
         let masker = SecretMasker::with_private_names(private.map(|it| it.name.as_str()));
+        let abort_start = (self.machine.journal.has_interrupted_start(&call.rsc))
+            .then(|| self.process_killer(vec![call.rsc.clone()]));
         tokio::spawn(async move {
             // Short-lived actions leave no processes behind, so they skip the cost of joining a
             // control group.
@@ -527,6 +537,10 @@ impl ExecutorDriver {
                 }
                 Err(reason) => Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason),
             };
+            // This result lets the resource start elsewhere, so it must not come up here later.
+            if let Some(kill) = abort_start.filter(|_| outcome.rc == OcfExit::NOT_RUNNING) {
+                let _ = tokio::task::spawn_blocking(kill).await;
+            }
             local.observe(&observed, &outcome);
             if let Some(group) = group.filter(|_| is_stop) {
                 group.remove();
@@ -574,15 +588,16 @@ impl ExecutorDriver {
         });
     }
 
-    fn kill_remaining_processes(&self, resources: Vec<RscId>) {
+    /// Returns a blocking job that kills the processes of these resources.
+    fn process_killer(&self, resources: Vec<RscId>) -> impl FnOnce() + Send + use<> {
         let (base, node) = (self.groups.clone(), self.agent_env.node.clone());
-        tokio::task::spawn_blocking(move || {
+        move || {
             kill_leftover_processes(
                 base.as_ref(),
                 &node,
                 resources.iter().map(RscId::as_str).collect(),
             );
-        });
+        }
     }
 }
 

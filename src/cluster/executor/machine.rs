@@ -30,6 +30,7 @@ use crate::terms::{AgentName, ExecStatus, OcfExit, OpKey, RscId, Term, Transitio
 
 use super::digests;
 use super::history::CachedResourceHistory;
+use super::journal::OperationJournal;
 use super::recurring::RecurringOp;
 use super::types::{
     Command, CommandRejection, DeviceTask, Effect, Event, Execution, Invocation, Metadata,
@@ -82,6 +83,8 @@ pub struct Machine {
     is_isolated: bool,
     /// IP addresses behind a closed gate, and since when.
     suspended: BTreeMap<RscId, Mono>,
+    /// Loaded and saved by the driver.
+    pub(super) journal: OperationJournal,
 }
 
 /// Placeholder for the coordinator's UUID in the key of an operation that no coordinator requested.
@@ -110,7 +113,14 @@ impl Machine {
             lease: None,
             is_isolated: false,
             suspended: BTreeMap::new(),
+            journal: OperationJournal::default(),
         }
+    }
+
+    /// Simulates a daemon restart without a reboot.
+    #[doc(hidden)]
+    pub fn inherit_journal(&mut self, previous: &Self) {
+        self.journal = OperationJournal::recover(previous.journal.entries());
     }
 
     /// Handles one event and appends the resulting effects to `effects`.
@@ -677,6 +687,7 @@ impl Machine {
             );
             self.next_run += 1;
             *free = free.saturating_sub(1);
+            self.journal.begin(now.mono, &op.command);
             rsc.start_next(now.mono, run, effects);
             if let Some(Effect::Run(_, call)) = effects.last_mut() {
                 self.pass_suspended_addresses(now, call);
@@ -700,6 +711,7 @@ impl Machine {
         let QueuedOp {
             command, call_id, ..
         } = running.op;
+        self.journal.end(&id);
         if running.dropped {
             if rsc.is_idle() && rsc.history == CachedResourceHistory::default() {
                 self.resources.remove(&id);
@@ -708,6 +720,7 @@ impl Machine {
         }
         rsc.history.record_run(&command, &outcome);
         rsc.history.notify_guard(&id, effects);
+        let outcome = self.journal.check_probe(now.mono, &command, outcome);
         let mut changed_s = Some(now.wall_s - (outcome.run_ms / 1000) as i64);
         let mut reported = (command.clone(), call_id);
         if command.recurring() {

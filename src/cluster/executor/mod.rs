@@ -14,6 +14,7 @@ mod boot;
 mod containment;
 mod digests;
 mod history;
+mod journal;
 mod local;
 mod machine;
 mod recurring;

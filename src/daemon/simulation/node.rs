@@ -49,6 +49,8 @@ pub(super) struct Node {
     pub(super) incarnation: u64,
     /// Number of boots of the machine.
     pub(super) boot: u64,
+    /// The boot during which the latest daemon started.
+    daemon_boot: u64,
     pub(super) paused_until: u64,
     /// The offset of the node's clock in milliseconds, and its drift in parts per million.
     pub(super) offset: u64,
@@ -202,6 +204,7 @@ impl Node {
             up: false,
             incarnation: 0,
             boot: 1,
+            daemon_boot: 0,
             paused_until: 0,
             healthy_since: None,
             isolated_since: 0,
@@ -285,7 +288,7 @@ impl World {
         node.is_raft_woken = false;
         // Any pause affected only the previous process.
         (node.paused_until, node.healthy_since) = (0, Some(now));
-        node.daemon = Daemon::new(Startup {
+        let mut daemon = Daemon::new(Startup {
             settings: settings(node.id, &node.name, runs_resources),
             state: &node.view.state,
             voter_record: node.voter_record,
@@ -293,6 +296,10 @@ impl World {
             random,
             now: time,
         });
+        if std::mem::replace(&mut node.daemon_boot, node.boot) == node.boot {
+            daemon.executor.inherit_journal(&node.daemon.executor);
+        }
+        node.daemon = daemon;
         self.faults.changed_at = now;
         self.trace(format_args!("{} starts its daemon", n + 1));
         self.record_daemon_start(n);

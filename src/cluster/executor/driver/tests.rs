@@ -19,7 +19,30 @@ impl Fixture {
     }
 
     fn with_guard(guard: Option<GuardNotifier>) -> Self {
-        let dir = tempfile::tempdir().expect("temporary directory");
+        Self::in_directory(tempfile::tempdir().expect("temporary directory"), guard)
+    }
+
+    /// Starts a new executor once the agent has created `$HA_RSCTMP/begun`.
+    async fn restart_during_operation(self) -> Self {
+        let begun = async {
+            while !self.dir.path().join("rsctmp/begun").exists() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let begun = tokio::time::timeout(Duration::from_secs(20), begun).await;
+        begun.expect("the agent runs");
+        let Self {
+            dir,
+            handle,
+            mut out,
+            ..
+        } = self;
+        drop(handle);
+        while out.recv().await.is_some() {}
+        Self::in_directory(dir, None)
+    }
+
+    fn in_directory(dir: tempfile::TempDir, guard: Option<GuardNotifier>) -> Self {
         let root = dir.path();
         // Leftover processes are found machine-wide by node and resource name, so the name must be
         // unique.
@@ -374,4 +397,37 @@ async fn agents_of_a_crashed_daemon_are_found() {
     // A PID that has been reused by another process is not killed.
     std::fs::write(register.join(std::process::id().to_string()), "1").expect("writable");
     assert_eq!(process::kill_leftovers(&register), 0);
+}
+
+#[tokio::test]
+async fn probe_after_an_interrupted_stop_fails() {
+    let mut fixture = Fixture::new();
+    let script = "#!/bin/sh\n[ $1 != stop ] || { touch $HA_RSCTMP/begun; sleep 60; }\n";
+    fixture.agent("slow", script, 0o755);
+    fixture.send_command("slow", "r_stop_0", 60_000).await;
+    let mut fixture = fixture.restart_during_operation().await;
+    fixture.send_command("slow", "r_monitor_0", 20_000).await;
+    let probe = fixture.result().await;
+    assert_eq!(probe.rc, OcfExit::ERROR);
+    assert!(probe.exit_reason.starts_with("stop was interrupted"));
+}
+
+#[tokio::test]
+async fn service_of_an_interrupted_start_is_killed_before_it_is_reported_stopped() {
+    let mut fixture = Fixture::new();
+    let script = r#"#!/bin/sh
+[ $1 = start ] || exit 7
+cd $HA_RSCTMP
+setsid sh -c 'echo $$ >pid; touch begun; exec sleep 60' &
+sleep 60
+"#;
+    fixture.agent("slow", script, 0o755);
+    fixture.send_command("slow", "r_start_0", 60_000).await;
+    let mut fixture = fixture.restart_during_operation().await;
+    let pid = std::fs::read_to_string(fixture.dir.path().join("rsctmp/pid")).expect("started");
+    let is_alive = || PathBuf::from(format!("/proc/{}/exe", pid.trim())).exists();
+    assert!(is_alive());
+    fixture.send_command("slow", "r_monitor_0", 20_000).await;
+    assert_eq!(fixture.result().await.rc, OcfExit::NOT_RUNNING);
+    assert!(!is_alive());
 }
