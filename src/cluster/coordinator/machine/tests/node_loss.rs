@@ -245,6 +245,31 @@ fn node_that_returns_before_its_fabric_fencing_is_requested_is_spared() {
     assert!(w.plan_requests.len() > plans);
 }
 
+#[test]
+fn fabric_fencing_is_planned_again_if_its_write_fails() {
+    let mut w = planned_fabric_fencing();
+    let plans = w.plan_requests.len();
+    for (id, _) in w.delayed_writes.take().expect("writes are delayed") {
+        let result = Err("timed out".to_owned());
+        w.step(Event::Written { id, result });
+    }
+    w.settle();
+    assert!(w.fenced.is_empty());
+    assert!(w.plan_requests.len() > plans);
+}
+
+#[test]
+fn external_fencing_replaces_fabric_fencing_that_is_not_requested_yet() {
+    let mut w = planned_fabric_fencing();
+    w.step(Event::FencedOutside {
+        target: "h2".into(),
+        by: "h3".into(),
+    });
+    w.commit_delayed_writes();
+    assert!(w.fenced.is_empty());
+    assert_eq!(w.state("2", "proof").as_deref(), Some("h3"));
+}
+
 /// The device may cut off the storage although its agent times out or the leader is deposed.
 #[test]
 fn fabric_fencing_waits_until_the_unfencing_is_outdated() {
