@@ -82,3 +82,19 @@ fn lost_run_request_ends_only_its_own_step() {
     net.finish_run(0);
     assert!(net.log().ends_with("h1: done h3 by h2"));
 }
+
+#[test]
+fn repeated_query_gets_one_response() {
+    let mut net = cluster();
+    net.configure(
+        &["h2"],
+        &[("f", &[("pcmk_host_check", "dynamic-list")])],
+        &[],
+    );
+    net.fence("h1", "h3", Action::Off);
+    net.advance_to(5_000);
+    net.disconnected.insert("h1".into());
+    net.finish_run_with(Ok(0), "h3");
+    assert_eq!(net.log(), "h2: f list -");
+    assert!(matches!(net.lost[..], [(_, _, Message::Answer(..))]));
+}
