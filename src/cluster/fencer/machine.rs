@@ -384,7 +384,7 @@ impl Machine {
     }
 
     fn on_peers_changed(&mut self, now: Now, peers: BTreeSet<NodeName>, out: &mut StepOutput) {
-        let all = self.history.all();
+        let all = self.history_for_peers();
         // The first time a peer is reachable, also request the peers' history. It covers the time
         // before this daemon started.
         let is_first_contact = self.peers.len() == 1;
@@ -489,9 +489,19 @@ impl Machine {
                     .for_each(|record| self.store_synced_record(record));
                 self.tools.mark_peer_done(&from);
             }
-            Message::Want => out.send(&from, Message::History(self.history.all())),
+            Message::Want => out.send(&from, Message::History(self.history_for_peers())),
             Message::Cleanup(target) => self.history.cleanup(target.as_ref()),
         }
+    }
+
+    /// Omits the operations that are being cancelled. A peer that missed the cancellation would take
+    /// their records as the confirmation of its delayed job.
+    fn history_for_peers(&self) -> Vec<Record> {
+        let mut records = self.history.all();
+        for operation in self.operations.iter().filter(|op| op.is_cancelling()) {
+            records.retain(|record| record.op != operation.id);
+        }
+        records
     }
 
     fn reject_if_stale_term(

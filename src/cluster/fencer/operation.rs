@@ -235,7 +235,7 @@ impl Operation {
             }
             Message::Run(run) => step == Some(run.ask),
             // Once the operation has ended, the peer cannot confirm its delayed job.
-            Message::Notice(update) => self.withdrawn && update.cancel == step,
+            Message::Notice(update) => self.is_cancelling() && update.cancel == step,
             _ => false,
         };
         if ends_step {
@@ -285,6 +285,11 @@ impl Operation {
         }
         self.withdrawn = false;
         self.waiters.push(request);
+    }
+
+    /// Whether no further agent may start for this operation.
+    pub(super) fn is_cancelling(&self) -> bool {
+        self.withdrawn && !self.level_begun
     }
 
     /// Whether all requests for the operation came from one of these clients.
@@ -349,7 +354,7 @@ impl Operation {
         self.poll_at = now.mono.plus(POLL_INTERVAL_MS);
         let record = self.record(now);
         if let Some(current) = &self.current {
-            let cancel = (self.withdrawn && !self.level_begun).then_some(current.request_id);
+            let cancel = self.is_cancelling().then_some(current.request_id);
             let update = OperationUpdate { record, cancel };
             out.send(&current.peer, Message::Notice(update));
         } else if self.phase == Phase::Querying {

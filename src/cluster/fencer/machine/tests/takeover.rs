@@ -342,3 +342,29 @@ fn the_self_fence_command_is_repeated() {
     net.advance_to(3_000);
     assert_eq!(net.log(), "");
 }
+
+/// Returns a cluster in which h1 has not noticed that its cancellation of a delayed job was lost.
+fn with_lost_cancellation(delay: &str) -> Network {
+    let mut net = cluster();
+    let params = [("pcmk_host_list", "h3"), ("pcmk_delay_base", delay)];
+    net.configure(&["h2"], &[("f", &params)], &[]);
+    net.fence_unresponsive(Action::Off);
+    net.disconnected.insert("h2".into());
+    assert_eq!(net.withdraw(), "");
+    net.disconnected.clear();
+    net
+}
+
+#[test]
+fn withdrawn_operation_confirms_no_delayed_job() {
+    let mut net = with_lost_cancellation("2s");
+    net.advance_to(2_000);
+    assert_eq!(net.log(), CANCELLED);
+}
+
+#[test]
+fn lost_cancellation_is_repeated() {
+    let mut net = with_lost_cancellation("8s");
+    (1..=5).for_each(|s| net.advance_to(s * 1_000));
+    assert_eq!(net.log(), CANCELLED);
+}
