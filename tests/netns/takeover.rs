@@ -32,6 +32,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         a_helper_in_the_cgroup_does_not_shorten_the_stop_budget,
     ),
     (
+        "takeover::an_interrupted_stop_is_completed_before_dependents_start",
+        an_interrupted_stop_is_completed_before_dependents_start,
+    ),
+    (
         "takeover::a_reload_causes_no_resource_action",
         a_reload_causes_no_resource_action,
     ),
@@ -241,6 +245,33 @@ fn expect_takeover_without_overlap(it: &Logged<'_>) {
     let mut turns: Vec<&str> = ticks.lines().collect();
     turns.dedup();
     assert_eq!(turns.len(), 2, "{turns:?}");
+}
+
+// rules/safety S9
+fn an_interrupted_stop_is_completed_before_dependents_start() {
+    let lab = lab_of(3, false);
+    let group = "primitive app ocf:systole:logged params log=LOG\ngroup both slow app\n";
+    let it = Logged::start(&lab, &[NO_FENCING, SLOW, group], &["start app host2"]);
+    it.cluster.await_level(30_000).unwrap();
+    let await_action = |line: &str| {
+        let is_logged = || it.read("actions").contains(line);
+        it.cluster.wait(line, 60_000, is_logged).unwrap();
+    };
+    it.cluster
+        .load("property stop-all-resources=true\n")
+        .unwrap();
+    await_action("stop slow");
+    it.cluster
+        .load("property stop-all-resources=false\n")
+        .unwrap();
+    it.end_daemon("host2", Signal::KILL);
+    std::fs::write(it.file("actions"), "").unwrap();
+    it.cluster.start_daemon("host2").unwrap();
+    await_action("start app");
+    assert_eq!(
+        it.read("actions"),
+        "stop slow host2\nstart slow host2\nstart app host2\n"
+    );
 }
 
 const RUNNING: [&str; 2] = ["promote db", "start app"];
