@@ -110,7 +110,7 @@ fn run_steps(facts: Facts, cib: &Element, input: &Input) -> (Outcome, bool) {
              orderings that form a loop";
         warnings.push(valid(text.to_owned()));
     }
-    emit::break_probe_cycles(&mut graph);
+    emit::break_advisory_cycles(&facts, &plan, &mut graph);
     let cycle = emit::describe_cycle(&plan, &graph);
     let has_cycle = cycle.is_some();
     warnings.extend(cycle.map(valid));

@@ -3,32 +3,53 @@
 //! guest node must stop before the node's container stops. Ordering the container after one of
 //! those resources requires the opposite stop order.
 //!
-//! A cycle through a stop that waits for a probe is broken there, and one through a live migration
-//! by moving the resource with a stop and a start. Any other cycle stays, and a warning tells the
-//! operator which orderings to check.
+//! A cycle through a stop that waits only to avoid downtime is broken there, and one through a live
+//! migration by moving the resource with a stop and a start. Any other cycle stays, and a warning
+//! tells the operator which orderings to check.
 
 use super::super::RscIdx;
 use super::super::actions::plan::{ActIdx, Plan};
+use super::super::facts::Facts;
 use crate::graph::{Action, Graph};
 use crate::terms::Verb;
 
-/// Removes the orderings of stops after probes that lie on a cycle. Such an ordering only avoids a
-/// needless restart. It closes a cycle if the probe is on a remote node whose connection restarts
-/// after the stop. // rules/actions §15
-pub(in super::super) fn break_probe_cycles(graph: &mut Graph) {
+/// Removes the advisory orderings that lie on a cycle. // rules/actions §15
+pub(in super::super) fn break_advisory_cycles(facts: &Facts, plan: &Plan, graph: &mut Graph) {
     while let Some(cycle) = find_cycle(graph) {
         let mut edges = cycle.iter().zip(cycle.iter().cycle().skip(1));
         let edge = edges.find(|(then, first)| {
-            let is_probe = first.task == Verb::Monitor && first.interval_ms() == 0;
-            is_probe && (then.task == Verb::Stop || then.task == Verb::Demote)
+            waits_for_probe(then, first) || waits_for_destination(facts, plan, then, first)
         });
-        let Some((stop, probe)) = edge.map(|(then, first)| (then.id, first.id)) else {
+        let Some((then, first)) = edge.map(|(then, first)| (then.id, first.id)) else {
             return;
         };
-        for synapse in graph.synapses.iter_mut().filter(|it| it.action.id == stop) {
-            synapse.inputs.retain(|input| *input != probe);
+        for synapse in graph.synapses.iter_mut().filter(|it| it.action.id == then) {
+            synapse.inputs.retain(|input| *input != first);
         }
     }
+}
+
+/// Whether a stop or demotion waits for a probe, which only avoids a needless restart. That closes
+/// a cycle if the probe is on a remote node whose connection restarts after the stop.
+fn waits_for_probe(then: &Action, first: &Action) -> bool {
+    let is_probe = first.task == Verb::Monitor && first.interval_ms() == 0;
+    is_probe && (then.task == Verb::Stop || then.task == Verb::Demote)
+}
+
+/// Whether a stop waits for the connection to another node, which only shortens the downtime of a
+/// move to that node. That closes a cycle if the connection migrates or restarts after the stop.
+fn waits_for_destination(facts: &Facts, plan: &Plan, then: &Action, first: &Action) -> bool {
+    let start = ActIdx(first.id.0 - 1);
+    let stop = plan.get(ActIdx(then.id.0 - 1));
+    let (Some(rsc), Some(node)) = (plan.get(start).rsc, stop.node) else {
+        return false;
+    };
+    let is_configured = (stop.ins.iter()).any(|it| it.first == start && it.origin.0 != 0);
+    first.task == Verb::Start
+        && then.task == Verb::Stop
+        && facts.rscs[rsc].flags.connection
+        && facts.nodes[node].connection != Some(rsc)
+        && !is_configured
 }
 
 /// Returns a resource whose live migration cannot begin because it lies on a cycle.

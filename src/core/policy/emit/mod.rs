@@ -13,7 +13,7 @@ pub mod summary;
 mod unreachable;
 
 pub use build::graph;
-pub(super) use cycle::{break_probe_cycles, describe_cycle, migration_on_cycle};
+pub(super) use cycle::{break_advisory_cycles, describe_cycle, migration_on_cycle};
 pub use drawing::drawing;
 pub use summary::{SummaryLine, summary};
 pub(super) use unreachable::remove_unreachable;
