@@ -18,7 +18,7 @@ pub(super) type JournalEntry = (Verb, Mono);
 /// At most one unfinished operation for each resource.
 #[derive(Debug, Default)]
 pub(super) struct OperationJournal {
-    /// Operations of this daemon.
+    /// Operations of this daemon, including failed ones that await recovery.
     running: BTreeMap<RscId, JournalEntry>,
     /// Operations of earlier daemons.
     interrupted: BTreeMap<RscId, JournalEntry>,
@@ -59,21 +59,34 @@ impl OperationJournal {
         if ends_with_daemon || !is_recorded {
             return;
         }
-        // A demotion is only the first half of the recovery.
-        if op.task != Verb::Demote {
-            self.interrupted.remove(&op.rsc);
-        }
         let entry = (op.task.clone(), now.plus(command.timeout_ms()));
-        self.running.insert(op.rsc.clone(), entry);
+        if op.task == Verb::Demote {
+            // A demotion is only the first half of the recovery.
+            self.running.entry(op.rsc.clone()).or_insert(entry);
+        } else {
+            self.interrupted.remove(&op.rsc);
+            self.running.insert(op.rsc.clone(), entry);
+        }
     }
 
-    /// Records that the resource's agent has exited.
-    pub(super) fn end(&mut self, rsc: &RscId) {
-        self.running.remove(rsc);
+    /// Records that an agent has exited. A failed start or role change may still take effect, and a
+    /// daemon restart erases the failure from the history, so its entry stays.
+    pub(super) fn end(&mut self, command: &OperationCommand, outcome: &Outcome) {
+        let has_succeeded = outcome.status == ExecStatus::Done && outcome.rc == OcfExit::OK;
+        let is_settled = match command.op.task {
+            Verb::Start | Verb::Promote | Verb::Demote => has_succeeded,
+            Verb::Stop => true,
+            // A probe follows a cleanup of the failure.
+            Verb::Monitor => !command.recurring(),
+            _ => false,
+        };
+        if is_settled {
+            self.running.remove(&command.op.rsc);
+        }
     }
 
-    /// Returns the outcome to report. A probe fails if an interrupted operation has neither taken
-    /// effect nor timed out, so that the policy engine recovers the resource.
+    /// Returns the outcome to report. A probe fails if an interrupted operation may still take
+    /// effect, so that the policy engine recovers the resource.
     pub(super) fn check_probe(
         &mut self,
         now: Mono,
@@ -87,7 +100,8 @@ impl OperationJournal {
         else {
             return outcome;
         };
-        let is_open = now < *deadline;
+        // A late promotion would give two promoted instances, so its entry never expires.
+        let is_open = now < *deadline || *task == Verb::Promote;
         let rc = match (task, outcome.rc.effective()) {
             (Verb::Stop | Verb::Promote, OcfExit::OK) if is_open => OcfExit::ERROR,
             (Verb::Stop | Verb::Demote, OcfExit::PROMOTED) if is_open => OcfExit::FAILED_PROMOTED,

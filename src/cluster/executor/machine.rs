@@ -711,7 +711,7 @@ impl Machine {
         let QueuedOp {
             command, call_id, ..
         } = running.op;
-        self.journal.end(&id);
+        self.journal.end(&command, &outcome);
         if running.dropped {
             if rsc.is_idle() && rsc.history == CachedResourceHistory::default() {
                 self.resources.remove(&id);

@@ -24,7 +24,7 @@ fn assert_probe(harness: &mut Harness, ms: u64, agent_rc: i32, reported_rc: i32)
 }
 
 #[test]
-fn probe_fails_until_the_operation_takes_effect_or_times_out() {
+fn probe_fails_until_the_operation_takes_effect() {
     for (task, reported) in [
         ("start", [0, 7, 8]),
         ("stop", [1, 7, 9]),
@@ -33,7 +33,8 @@ fn probe_fails_until_the_operation_takes_effect_or_times_out() {
     ] {
         for (rc, reported) in [0, 7, 8].into_iter().zip(reported) {
             assert_probe(&mut restart(&running(task)), 19_999, rc, reported);
-            assert_probe(&mut restart(&running(task)), 20_000, rc, rc);
+            let late = if task == "promote" { reported } else { rc };
+            assert_probe(&mut restart(&running(task)), 20_000, rc, late);
         }
     }
 }
@@ -57,4 +58,26 @@ fn interrupted_stop_is_remembered_until_the_resource_has_stopped() {
     second.execute(2, "a_stop_0", "");
     second.finish_run(3, 2, 0);
     assert_probe(&mut second, 4, 0, 0);
+}
+
+#[test]
+fn failed_activation_is_remembered_until_its_recovery() {
+    let mut harness = running("start");
+    harness.finish_run(1, 1, 1);
+    assert!(
+        restart(&harness)
+            .machine
+            .journal
+            .has_interrupted_start(&"a".into())
+    );
+
+    let mut harness = running("promote");
+    harness.finish_run(1, 1, 1);
+    for (run, op) in [(2, "a_notify_0"), (3, "a_demote_0")] {
+        assert_probe(&mut restart(&harness), run, 0, 1);
+        harness.execute(run, op, "");
+        assert_probe(&mut restart(&harness), run, 0, 1);
+        harness.finish_run(run, run, 0);
+    }
+    assert_probe(&mut restart(&harness), 4, 0, 0);
 }
