@@ -48,6 +48,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         || upgrade_causes_no_resource_action("e8396a7"),
     ),
     (
+        "takeover::an_upgrade_from_468780e_causes_no_resource_action",
+        || upgrade_causes_no_resource_action("468780e"),
+    ),
+    (
         "takeover::shutdown_before_probes_with_a_released_coordinator",
         shutdown_before_probes_with_a_released_coordinator,
     ),

@@ -22,6 +22,13 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("upgrade::rolling_upgrade_from_e8396a7", || {
         upgrade_from("e8396a7")
     }),
+    ("upgrade::rolling_upgrade_from_468780e", || {
+        upgrade_from("468780e")
+    }),
+    (
+        "upgrade::restore_a_released_backup",
+        restore_a_released_backup,
+    ),
 ];
 
 /// Points the hosts' command `name` at another binary.
@@ -57,6 +64,41 @@ fn upgrade_from(commit: &str) {
         });
         check(stage, written);
     });
+}
+
+/// The backup has IP addresses, so it must not be restored outside a test network.
+fn restore_a_released_backup() {
+    let Some(release) = released().into_iter().find(|it| it.ends_with("468780e")) else {
+        return crate::skip("the release 468780e is missing");
+    };
+    let lab = lab_of(3, false);
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
+    let file = lab.dir().join("program/cluster.backup");
+    std::fs::copy(release.join("cluster.backup"), &file).unwrap();
+    let line = format!(
+        "restore {} --yes --node h1=host1 --node h2=host2 --node h3=host3",
+        file.display()
+    );
+    let words: Vec<&str> = line.split(' ').collect();
+    cluster.systole("host1", &words).unwrap();
+
+    let saved = std::fs::read_to_string(release.join("state/configure.crm")).unwrap();
+    let shown = cluster.crm("host1", &["configure", "show"]).unwrap();
+    let renamed = (1..=3).fold(shown, |text, n| {
+        text.replace(&format!("host{n}"), &format!("h{n}"))
+    });
+    assert_eq!(renamed.trim(), saved.trim());
+    for host in lab.names() {
+        let secret = cluster.crm(&host, &["resource", "secret", "pinged", "show", "fake"]);
+        assert_eq!(secret.unwrap().trim(), "example", "{host}");
+    }
+    let is_promoted = || {
+        let status = cluster.crm("host1", &["status"]).unwrap_or_default();
+        status.contains("Promoted: [") && status.contains("(ocf:systole:Dummy):\t Started")
+    };
+    cluster
+        .wait("the restored service", 60_000, is_promoted)
+        .unwrap();
 }
 
 /// Upgrades all hosts, the leader last, as the manual recommends.

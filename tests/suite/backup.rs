@@ -87,6 +87,32 @@ fn backup_is_restored_onto_other_nodes_by_the_manual() {
     assert!(log.contains(&old_log), "{log}");
 }
 
+/// `tests/netns/upgrade.rs` restores the configuration and secrets of the same file.
+#[test]
+fn history_of_a_released_backup_is_restored() {
+    for release in crate::released::released() {
+        let file = release.join("cluster.backup");
+        if !file.exists() {
+            continue; // The first two releases had no backups.
+        }
+        let mut cluster = Cluster {
+            dir: tempfile::tempdir().expect("a temporary directory"),
+            daemons: Vec::new(),
+        };
+        let init = format!("init --name n1 --address {}", free_address());
+        cluster.say(1, &format!("{init} --history {}", file.display()));
+        cluster.daemon(1);
+        cluster.say(1, "crm cluster wait 30");
+        let log = cluster.say(1, "crm cib log");
+        let saved = std::fs::read_to_string(release.join("state/log.txt")).expect("readable");
+        for (saved, shown) in saved.lines().zip(log.lines().chain(std::iter::repeat(""))) {
+            // The objects are left out: the log names nodes by this cluster's IDs.
+            let head = |line: &str| line.split(['+', '~']).next().map(str::to_owned);
+            assert_eq!(head(shown), head(saved), "{log}");
+        }
+    }
+}
+
 #[test]
 fn damaged_or_foreign_backup_changes_nothing() {
     let (source, target) = (Node::start(), Node::start());

@@ -354,11 +354,12 @@ fn rolling_upgrade_loses_no_acknowledged_write() {
         let mut cluster = Cluster::of(&release);
         let (old, new) = (cluster.old.clone(), PathBuf::from(SYSTOLE));
         let homes: Vec<PathBuf> = (1..=3).map(|n| cluster.home(n)).collect();
+        let level = cluster.await_released_level();
         let end = AtomicBool::new(false);
         let written = std::thread::scope(|scope| {
             let writer = scope.spawn(|| write_on(&old, &homes, &end));
             let upgraded = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-                upgrade(&mut cluster, &old, &new);
+                upgrade(&mut cluster, level, &old, &new);
             }));
             end.store(true, Ordering::SeqCst);
             let written = writer.join().expect("no panic");
@@ -382,6 +383,14 @@ fn rolling_upgrade_loses_no_acknowledged_write() {
         assert_eq!(cluster.ok(&new, 2, &["crm", "configure", "show"]), before);
         assert_eq!(cluster.level(3), (OURS, String::new()));
 
+        if level == OURS {
+            // The level is unchanged, so the release must read what this build has stored.
+            for n in 1..=3 {
+                cluster.replace(n, &old);
+            }
+            assert_eq!(cluster.ok(&old, 2, &["crm", "configure", "show"]), before);
+            continue;
+        }
         // A downgrade is no longer possible. The old binary must refuse to start, and its error
         // must advise an upgrade rather than only advise deleting the data.
         cluster.stop(3);
@@ -396,32 +405,29 @@ fn rolling_upgrade_loses_no_acknowledged_write() {
     }
 }
 
-fn upgrade(cluster: &mut Cluster, old: &Path, new: &Path) {
-    let level = cluster.await_released_level();
-    assert!(
-        level < OURS,
-        "this test expects a new level in each release"
-    );
+/// Replaces the nodes of a cluster that runs at the release's highest `level`.
+fn upgrade(cluster: &mut Cluster, level: u64, old: &Path, new: &Path) {
+    let blocked_by = |nodes: &[&str]| {
+        if level == OURS {
+            return (level, String::new());
+        }
+        let nodes = nodes
+            .iter()
+            .map(|it| format!("{it} supports level {level}"));
+        let nodes = nodes.collect::<Vec<_>>().join(", ");
+        (level, format!("upgrade all members: {nodes}"))
+    };
     cluster.replace(3, new);
     cluster.until(
         "n3 reports which nodes block the level upgrade",
-        |cluster| {
-            let waits = format!(
-                "upgrade all members: n1 supports level {level}, n2 supports level {level}"
-            );
-            cluster.level(3) == (level, waits)
-        },
+        |cluster| cluster.level(3) == blocked_by(&["n1", "n2"]),
     );
     // A downgrade is possible as long as the cluster level is unchanged.
     cluster.replace(3, old);
     cluster.replace(3, new);
     cluster.replace(2, new);
     cluster.until("only n1 blocks the level upgrade", |cluster| {
-        cluster.level(2)
-            == (
-                level,
-                format!("upgrade all members: n1 supports level {level}"),
-            )
+        cluster.level(2) == blocked_by(&["n1"])
     });
     cluster.replace(1, new);
     cluster.until("the cluster level is upgraded", |cluster| {

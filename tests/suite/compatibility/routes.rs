@@ -8,6 +8,8 @@
 //! binary returned for a GET request. `any` accepts every status except 404, for paths that were
 //! requested without a required parameter.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::{assert_none_missing, read_sources, repository, start_recorded_cluster};
@@ -71,6 +73,42 @@ fn openapi_document_has_every_released_operation_and_schema() {
         }
     }
     assert_none_missing(&missing);
+}
+
+/// Lists the operations, parameters, schemas, properties and enum values of an OpenAPI document.
+fn list_names(value: &Value, path: &str, names: &mut BTreeSet<String>) {
+    match value {
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                let is_prose = ["description", "summary", "example", "info"].contains(&&**key);
+                if !is_prose || path.ends_with("/properties") {
+                    list_names(value, &format!("{path}/{key}"), names);
+                }
+            }
+        }
+        Value::Array(items) => {
+            for item in items {
+                let name = item["name"].as_str().unwrap_or_default();
+                list_names(item, &format!("{path}[{name}]"), names);
+            }
+        }
+        _ => drop(names.insert(format!("{path} = {value}"))),
+    }
+}
+
+/// Clients are generated from the document, so only its prose may change.
+#[test]
+fn openapi_document_contains_that_of_468780e() {
+    let Some(release) = crate::fixtures::shared("released/468780e") else {
+        return;
+    };
+    let [released, current] = [release, repository().join("src/web/api")].map(|dir| {
+        let text = std::fs::read_to_string(dir.join("openapi.json")).expect("readable");
+        let (document, mut names) = (text.parse().expect("valid JSON"), BTreeSet::new());
+        list_names(&document, "", &mut names);
+        names
+    });
+    assert_none_missing(&Vec::from_iter(released.difference(&current).cloned()));
 }
 
 #[test]
