@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::deletions::DeletionPolicy;
 use super::formats::Trial;
 use super::problem::Problem;
-use super::query_flags::QueryFlags;
+use super::query_flags::{QueryFlags, take_node};
 use super::request::{ApiRequest, ApiResponse, deserialize_body};
 use super::status::full_status;
 use systole_admin::change::{
@@ -343,15 +343,19 @@ impl ActionParameters {
 pub(super) fn resource_action(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let (params, options): (ActionParameters, _) = parse_change_body(request)?;
     params.check_parameters(request.path_param("action"), true)?;
-    let (id, node) = (request.path_param("id").to_owned(), params.node);
+    let id = request.path_param("id").to_owned();
     let operation = match request.path_param("action") {
         "start" => ResourceOperation::Start,
         "stop" => ResourceOperation::Stop,
         "restart" => ResourceOperation::Restart,
         "promote" => ResourceOperation::Promote,
         "demote" => ResourceOperation::Demote,
-        "cleanup" => ResourceOperation::Cleanup { node },
-        "refresh" => ResourceOperation::Refresh { node },
+        "cleanup" => ResourceOperation::Cleanup {
+            node: take_node(&mut request.query, params.node)?,
+        },
+        "refresh" => ResourceOperation::Refresh {
+            node: take_node(&mut request.query, params.node)?,
+        },
         "manage" => ResourceOperation::Manage,
         "unmanage" => ResourceOperation::Unmanage,
         "maintenance" => ResourceOperation::Maintenance {

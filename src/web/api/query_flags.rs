@@ -4,7 +4,7 @@
 use super::problem::Problem;
 use systole_admin::failure::Failure;
 
-/// Fields that limit a change and are accepted only in the body.
+/// Fields that limit a change and are accepted only in the body, but see [`take_node`].
 const BODY_ONLY_FIELDS: [&str; 8] = [
     "how",
     "shown",
@@ -33,11 +33,7 @@ impl QueryFlags {
     pub(super) fn parse(query: &[(String, String)]) -> Result<Self, Problem> {
         let mut flags = Self::default();
         for (name, value) in query {
-            // Also match spellings such as `dryRun` and `dry-run`.
-            let is = |field: &str| {
-                let given = name.replace(['_', '-'], "");
-                given.eq_ignore_ascii_case(&field.replace('_', ""))
-            };
+            let is = |field: &str| names_field(name, field);
             if is("dry_run") {
                 flags.dry_run |= parse_flag(name, value)?;
             } else if is("safe") {
@@ -50,6 +46,31 @@ impl QueryFlags {
         }
         Ok(flags)
     }
+}
+
+/// Whether a parameter names the field, also in spellings such as `dryRun` and `dry-run`.
+fn names_field(name: &str, field: &str) -> bool {
+    let given = name.replace(['_', '-'], "");
+    given.eq_ignore_ascii_case(&field.replace('_', ""))
+}
+
+/// Removes `node` from the query of an action that can be limited to one node, and returns the node
+/// that the query or the body names.
+///
+/// # Errors
+/// Rejects an empty name and different names.
+pub(super) fn take_node(
+    query: &mut Vec<(String, String)>,
+    mut node: Option<String>,
+) -> Result<Option<String>, Failure> {
+    for (_, given) in query.extract_if(.., |(name, _)| names_field(name, "node")) {
+        if given.is_empty() || node.as_ref().is_some_and(|it| *it != given) {
+            let text = "nothing was done: \"node\" is empty or has different values";
+            return Err(Failure::usage(text).with_hint("name one node, or omit it for all nodes"));
+        }
+        node = Some(given);
+    }
+    Ok(node)
 }
 
 /// Parses a boolean. A flag without a value is set.

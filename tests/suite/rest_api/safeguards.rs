@@ -39,12 +39,20 @@ fn limiting_query_parameters_are_honoured_or_rejected() {
     }
     for (path, body) in [
         ("/resources/one/stop?dry_run=maybe", ""),
-        ("/resources/one/cleanup?node=n1", ""),
+        ("/resources/one/stop?node=n1", ""),
+        ("/resources/one/cleanup?node=", ""),
+        ("/resources/one/cleanup?node=n1", r#"{"node": "n2"}"#),
         ("/commits?how=update", text),
         ("/trial/revert?dry_run=true", ""),
     ] {
         let answer = ask(&web, "POST", path, "", body);
         assert_eq!(answer.status, 400, "{path}: {}", answer.body);
+    }
+    for action in ["cleanup", "refresh"] {
+        let path = format!("/resources/one/{action}?node=n1");
+        let answer = ask(&web, "POST", &path, "", "");
+        let command = format!("crm resource {action} one n1");
+        assert_eq!(answer.json()["command"], command, "{}", answer.body);
     }
     assert_eq!(node.ok("crm configure show"), before);
     let stop = post(

@@ -25,6 +25,11 @@ const BEFORE: QueryParameter = (
     "Return only changes with a lower number",
 );
 const NODE: QueryParameter = ("node", "string", "Explain the placement on this node");
+const ONLY_NODE: QueryParameter = (
+    "node",
+    "string",
+    "For `cleanup` and `refresh`: act only on this node",
+);
 const AS: QueryParameter = (
     "as",
     "string",
@@ -71,7 +76,11 @@ const OPERATIONS: &[(&str, &str, &[QueryParameter])] = &[
     ("GET /moves", "listMoves", &[]),
     ("POST /moves", "createMove", FLAGS),
     ("DELETE /moves/{id}", "clearMove", FLAGS),
-    ("POST /resources/{id}/{action}", "actOnResource", FLAGS),
+    (
+        "POST /resources/{id}/{action}",
+        "actOnResource",
+        &[DRY_RUN, SAFE, ONLY_NODE],
+    ),
     ("POST /nodes/{name}/{action}", "actOnNode", FLAGS),
     ("POST /drills", "runDrill", &[]),
     ("GET /doctor", "listFindings", &[]),
