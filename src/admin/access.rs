@@ -249,6 +249,8 @@ impl Access for FileAccess {
         let applied = cib::apply_to_file(&cib, &command.at(time_s));
         let response = applied.answer?;
         let next = if applied.patch.is_some() {
+            crate::xml::extent::check_change(cib.root(), applied.cib.root())
+                .map_err(|why| Failure::new(CrmExit::CONFIG, why))?;
             applied.cib
         } else if counts_as_update {
             let mut root = cib.into_root();

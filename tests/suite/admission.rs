@@ -107,3 +107,39 @@ fn an_overlong_colocation_chain_is_rejected_by_every_tool() {
         rejected(&cluster, 1, &line, "has 2001 resources");
     }
 }
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the test runs a tool on a file")]
+fn a_write_whose_result_cannot_be_read_back_is_rejected() {
+    let node = crate::one_node::Node::start();
+    node.ok("crm -F configure primitive app ocf:systole:Dummy");
+    let rules: String = (0..124)
+        .map(|n| format!(r#"<rule id="r{n}" score="1">"#))
+        .collect();
+    let deep = format!(
+        r#"<rsc_location id="deep" rsc="app">{rules}<expression id="e" attribute="a" operation="defined"/>{}</rsc_location>"#,
+        "</rule>".repeat(124)
+    );
+    let attributes: String = (0..254).map(|n| format!(r#" a{n}="""#)).collect();
+    let wide = format!(r#"<node_state id="1"{attributes}/>"#);
+    let misnamed = r#"<diff format="2"><change operation="modify" path="/cib/status"><change-list>
+        <change-attr name="a b" operation="set" value="1"/></change-list>
+        <change-result><status/></change-result></change></diff>"#;
+    let file = node.dir.path().join("copy.xml");
+    std::fs::write(&file, node.ok("cibadmin -Q")).expect("writable");
+    for (args, cause) in [
+        (["-C", "--scope=constraints", "-X", &deep], "levels"),
+        (["-M", "--scope=status", "-X", &wide], "attributes"),
+    ] {
+        let live = node.run(&[&["cibadmin"][..], &args].concat());
+        let mut on_file = std::process::Command::new(crate::one_node::SYSTOLE);
+        let on_file = on_file.arg("cibadmin").args(args).env("CIB_file", &file);
+        for output in [live, on_file.output().expect("the program starts")] {
+            let text = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.status.code(), Some(78), "{text}");
+            assert!(text.contains(cause), "{text}");
+        }
+    }
+    node.run(&["cibadmin", "--patch", "-X", misnamed]);
+    assert!(!node.ok("cibadmin -Q").contains("a b="));
+}

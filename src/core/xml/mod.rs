@@ -10,6 +10,8 @@ mod id;
 mod shape;
 
 pub mod digest;
+#[doc(hidden)]
+pub mod extent;
 pub mod read;
 pub mod write;
 pub mod xpath;

@@ -49,10 +49,13 @@ impl Limits {
 
     /// Larger limits for data that Systole wrote. Forbidden characters are replaced, not rejected:
     /// release 0.1.0 stored agent output verbatim, so its logs and messages contain them, and
-    /// rejecting them would make a node's log unreadable.
+    /// rejecting them would make a node's log unreadable. Earlier releases also stored documents
+    /// that exceed the depth and attribute limits of [`Limits::CIB`].
     pub const STORED: Limits = Limits {
         bytes: 1 << 30,
+        depth: 512,
         elements: 50_000_000,
+        attributes: 8_192,
         mend_characters: true,
         ..Limits::CIB
     };
@@ -524,7 +527,7 @@ fn check_characters(text: &str) -> Result<(), ProblemAt> {
     }
 }
 
-fn check_name(name: &str) -> Result<(), Problem> {
+pub(super) fn check_name(name: &str) -> Result<(), Problem> {
     let beyond_ascii = |c: char| c >= '\u{c0}' && c.is_alphanumeric();
     let mut characters = name.chars();
     let first = characters

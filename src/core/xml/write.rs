@@ -134,6 +134,12 @@ pub fn escape(text: &str, out: &mut (impl Write + ?Sized)) -> fmt::Result {
     out.write_str(rest)
 }
 
+/// Returns an upper bound for the length of the escaped text.
+pub(super) fn escaped_len(text: &str) -> usize {
+    let escapes = text.bytes().filter(|byte| needs_escape(*byte)).count();
+    text.len() + escapes * ("&quot;".len() - 1)
+}
+
 fn needs_escape(byte: u8) -> bool {
     matches!(byte, b'&' | b'<' | b'>' | b'"' | b'\t' | b'\n' | b'\r')
 }

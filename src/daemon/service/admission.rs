@@ -5,7 +5,8 @@
 //! apply log entries identically, whatever its release. A whole CIB is upgraded from its schema to
 //! the newest one, and rejected if invalid. If a whole configuration lists different nodes, its
 //! node list is replaced with this cluster's. Any other write that would exclude a member is
-//! rejected. So is a write that breaks the rules of pair mode.
+//! rejected. So is a write that breaks the rules of pair mode, or whose result the parser would
+//! not read back.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,7 @@ use crate::outcome::Failure;
 use crate::raft::State;
 use crate::rpc::AdminRequest;
 use crate::terms::{CrmExit, NodeId, NodeName};
+use crate::xml::extent::{self, Extent};
 use crate::xml::{self, Element};
 
 impl Service {
@@ -56,6 +58,7 @@ impl Service {
                 **command = other;
             }
         }
+        check_parser_limits(&state.cib, command, state.schema_strictness())?;
         check_dependency_chains(&state.cib, command, state.schema_strictness())?;
         check_pair_mode(&state, command, needs_confirmation)?;
         Ok(request)
@@ -98,6 +101,30 @@ fn check_pair_mode(
     }
     let membership = pair::Membership::classify(state.members.values(), state.two_node);
     pair::check_change(&state.cib, &after, membership).map_err(|why| refusal(&why))
+}
+
+/// Rejects a write after which the CIB could not be read back. The input has passed the parser, but
+/// the document that contains it has not.
+fn check_parser_limits(
+    cib: &Cib,
+    command: &Command,
+    strictness: SchemaStrictness,
+) -> Result<(), Failure> {
+    // Skip the dry run if the result is certain to fit.
+    let fits = match (&command.op, &command.input) {
+        (Op::Query | Op::Delete | Op::DeleteAll | Op::Erase | Op::Bump, _) => true,
+        (Op::Create | Op::Modify | Op::Replace, Some(input)) => {
+            !command.flags.multiple && Extent::measure(cib.root()).has_room_for(input)
+        }
+        _ => false,
+    };
+    if fits {
+        return Ok(());
+    }
+    let Some(after) = dry_run_cib(cib, command, strictness) else {
+        return Ok(()); // The write will be rejected anyway, with its own error.
+    };
+    extent::check_change(cib.root(), after.root()).map_err(|why| (CrmExit::CONFIG, why))
 }
 
 /// Rejects a write that makes a dependency chain longer than the scheduler supports.
