@@ -21,7 +21,10 @@ pub(super) fn list_options(tool: &mut Tool, kind: &str, all: bool) -> Result<(),
         .filter(is_pacemaker_option)
         .copied()
         .collect();
-    tool.element(agent_element("cluster-options", title, &options));
+    // pcs validates options against the plain XML form, so that one lists Systole's own too. The
+    // other forms match Pacemaker's exactly.
+    let listed = if all { &options } else { OPTIONS };
+    tool.element(agent_element("cluster-options", title, listed));
     print_options(tool, title, &options, all)
 }
 
