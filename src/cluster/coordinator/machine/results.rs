@@ -124,7 +124,8 @@ impl CoordinatorMachine {
         self.resolve_abandoned(&entry.key);
         let name = self.name_of_uuid(node);
         self.end_late_fencing(&name);
-        let failed = entry.failed() && !seeded(Bug::FailedIsDone);
+        // The policy engine does not see a notification's result, so it would repeat the same plan.
+        let failed = entry.failed() && entry.op.task != Verb::Notify && !seeded(Bug::FailedIsDone);
         let operation = format!("{} on {name}", entry.op);
         let current_id = self.current_action_id(&entry.key);
         let action = match (&self.state, current_id) {

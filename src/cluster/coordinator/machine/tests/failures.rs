@@ -34,6 +34,23 @@ fn entry_for_an_unanswered_start_has_the_digest_of_its_parameters() {
 }
 
 #[test]
+fn failed_notification_does_not_block_what_follows_it() {
+    for (status, rc) in [(ExecStatus::Done, 1), (ExecStatus::TimedOut, 1)] {
+        let mut w = World::new(&[]);
+        w.lead();
+        w.plan(vec![run(1, "notify", 1, &[]), run(2, "demote", 1, &[1])]);
+        let notification = w.commands.remove(0);
+        w.report_status(&notification, status, rc);
+        let sent: Vec<_> = w
+            .commands
+            .iter()
+            .map(|it| it.action.task.as_str())
+            .collect();
+        assert_eq!(sent, ["demote"]);
+    }
+}
+
+#[test]
 fn clearing_a_failure_keeps_one_that_is_committed_first() {
     for earlier_rc in [0, 1] {
         let (mut w, monitor, clear) = monitored();
