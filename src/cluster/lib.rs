@@ -6,6 +6,7 @@
 use systole_core::{cib, graph, language, policy, seeded, terms, xml};
 use systole_host::{clock, counts, files, process};
 
+mod progress_wire;
 pub mod wire;
 
 pub mod sbd;

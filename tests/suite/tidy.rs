@@ -16,6 +16,7 @@ const ORDER: [&str; 33] = [
     "clock",
     "counts",
     "files",
+    "progress_wire",
     "wire",
     "process",
     "ocf",

@@ -33,7 +33,8 @@ pub(super) async fn run(inner: Arc<Inner>) {
     let (mut stop, mut state) = (inner.stop.subscribe(), inner.machine.state());
     let work = async {
         loop {
-            let applied = state.borrow_and_update().index;
+            state.mark_unchanged();
+            let applied = inner.machine.applied_index().unwrap_or(0);
             let covered = inner.core().metrics().borrow().snapshot;
             let first = covered.map_or(0, |id| id.index + 1);
             if inner
@@ -62,7 +63,7 @@ impl Inner {
     /// [`COMPACTION_THRESHOLD_BYTES`].
     async fn compact(&self) -> Result<(), Error> {
         let stopped = |e: openraft::error::Fatal<_>| Error::Stopped(e.to_string());
-        let (core, applied) = (self.core(), self.state.borrow().index);
+        let (core, applied) = (self.core(), self.machine.applied_index().unwrap_or(0));
         let mut metrics = core.metrics();
         let covers =
             |now: &super::type_config::Metrics| now.snapshot.map_or(0, |id| id.index) >= applied;

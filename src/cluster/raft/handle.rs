@@ -111,6 +111,8 @@ pub(super) struct Inner {
     pub(super) reported_levels: ReportedLevels,
     /// Why this node's log contradicts the leader's, once that has been detected.
     pub(super) diverged: OnceLock<String>,
+    /// The term and leader that a peer last reported while the store was stalled.
+    pub(super) reported_leader: Mutex<Option<(Term, NodeId)>>,
     /// Whether a rejected snapshot has already been logged.
     snapshot_rejection_logged: AtomicBool,
 }
@@ -194,6 +196,7 @@ impl Raft {
             stop: watch::Sender::new(false),
             reported_levels: ReportedLevels::default(),
             diverged: OnceLock::new(),
+            reported_leader: Mutex::default(),
             snapshot_rejection_logged: AtomicBool::new(false),
         });
         let raft = Self { inner };
@@ -210,6 +213,7 @@ impl Raft {
         spawn_in_order(super::tasks::log_disk_stalls(inner()));
         spawn_in_order(super::tasks::reconcile_members(inner()));
         spawn_in_order(super::compaction::run(inner()));
+        spawn_in_order(super::replica::run(inner()));
         spawn_in_order(level_upgrade::run_level_upgrade(inner()));
         Ok(raft)
     }
@@ -469,6 +473,9 @@ impl Raft {
     /// node that the peer's certificate identifies.
     pub async fn receive(&self, from: NodeId, bytes: &[u8]) -> Vec<u8> {
         let (reply, encoding) = match decode::<Message>(bytes) {
+            Ok((Message::Barrier, request @ [_, ..], encoding)) => {
+                return self.inner.serve_fetch(request, encoding);
+            }
             Ok((message, raw, encoding)) => {
                 let size = bytes.len();
                 (
@@ -503,6 +510,7 @@ impl Raft {
     /// Stops Raft and closes its files. Does not transfer leadership; see [`Self::step_down`].
     pub async fn shutdown(&self) {
         self.inner.stop.send_replace(true);
+        self.inner.store.health().stop_retries();
         if let Err(e) = self.inner.core().shutdown().await {
             tracing::warn!(error = %e, "failed to stop Raft cleanly: {e}");
         }
@@ -605,7 +613,12 @@ impl Inner {
     }
 
     fn leader(&self) -> Option<NodeId> {
-        self.core().metrics().borrow().current_leader
+        let metrics = self.core().metrics();
+        let metrics = metrics.borrow();
+        let reported = self.reported_leader(metrics.current_term);
+        reported
+            .map(|(_, leader)| leader)
+            .or(metrics.current_leader)
     }
 
     /// Submits a write to the local openraft instance.
@@ -681,6 +694,9 @@ impl Inner {
         }
         if let Some(reason) = self.diverged.get() {
             return Reply::Refused(format!("node {} has stopped: {reason}", self.me));
+        }
+        if let Some(rejection) = self.reject_while_stalled(&message).await {
+            return rejection;
         }
         match message {
             Message::Hello(hello) => self.handle_hello(from, hello),

@@ -30,6 +30,8 @@ const MAX_CACHE_ENTRIES: usize = 512;
 const MAX_CACHE_BYTES: usize = 2 << 20;
 /// Maximum size of the entries in one message to a follower. At least one entry is always sent.
 const MAX_APPEND_BYTES: usize = 4 << 20;
+/// Delay before a failed read is repeated.
+const READ_RETRY_DELAY: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// This node's Raft log and vote.
 #[derive(Clone)]
@@ -254,7 +256,7 @@ impl RaftLogReader<TypeConfig> for Log {
             Bound::Excluded(at) => *at,
             Bound::Unbounded => u64::MAX,
         };
-        self.entries(start, end, usize::MAX)
+        self.entries_once_readable(start, end, usize::MAX).await
     }
 
     async fn limited_get_log_entries(
@@ -262,11 +264,35 @@ impl RaftLogReader<TypeConfig> for Log {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, StorageError> {
-        self.entries(start, end, MAX_APPEND_BYTES)
+        self.entries_once_readable(start, end, MAX_APPEND_BYTES)
+            .await
     }
 }
 
 impl Log {
+    /// Returns as many of these entries as fit in one message, or none if they cannot be read.
+    pub(super) fn limited_entries(&self, start: u64, end: u64) -> Vec<Entry> {
+        (self.entries(start, end, MAX_APPEND_BYTES)).unwrap_or_default()
+    }
+
+    /// Reads entries. The database is unreadable from a failed write until its retry has succeeded.
+    async fn entries_once_readable(
+        &self,
+        start: u64,
+        end: u64,
+        max_bytes: usize,
+    ) -> Result<Vec<Entry>, StorageError> {
+        loop {
+            if let Ok(entries) = self.entries(start, end, max_bytes) {
+                return Ok(entries);
+            }
+            tokio::time::sleep(READ_RETRY_DELAY).await;
+            if !self.store.health().is_retrying() {
+                return self.entries(start, end, max_bytes);
+            }
+        }
+    }
+
     #[expect(clippy::result_large_err, reason = "openraft's own error type")]
     fn entries(&self, start: u64, end: u64, max_bytes: usize) -> Result<Vec<Entry>, StorageError> {
         let (start, cached, first_cached) = {
@@ -449,7 +475,8 @@ impl RaftLogStorage<TypeConfig> for Log {
         let before = if log_id.index == 0 {
             None
         } else {
-            self.entries(log_id.index - 1, log_id.index, usize::MAX)?
+            self.entries_once_readable(log_id.index - 1, log_id.index, usize::MAX)
+                .await?
                 .first()
                 .map(|entry| entry.log_id)
         };

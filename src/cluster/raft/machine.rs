@@ -42,6 +42,8 @@ struct Shared {
     applied: Option<LogId>,
     membership: StoredMembership,
     snapshot: Option<(SnapshotMeta, Arc<Vec<u8>>)>,
+    /// The published state while it is ahead of the log (`replica.rs`).
+    ahead: Option<(State, Dedup)>,
 }
 
 impl Machine {
@@ -53,6 +55,7 @@ impl Machine {
             applied: None,
             membership: StoredMembership::default(),
             snapshot: None,
+            ahead: None,
         };
         if let Some((meta, data)) = contents.snapshot {
             shared.restore_snapshot(&meta, data).map_err(|why| {
@@ -103,6 +106,102 @@ impl Machine {
         self.shared.lock().expect("no panic while held")
     }
 
+    /// Returns the index of the last entry that was applied from this node's own log.
+    pub(super) fn applied_index(&self) -> Option<u64> {
+        self.shared().applied.map(|id| id.index)
+    }
+
+    /// Returns the term, index and data of the latest snapshot.
+    pub(super) fn latest_snapshot(&self) -> Option<(Term, u64, Arc<Vec<u8>>)> {
+        let (meta, data) = self.shared().snapshot.clone()?;
+        let id = meta.last_log_id?;
+        Some((Term(term_of(&id)), id.index, data))
+    }
+
+    /// Applies a peer's snapshot and committed entries to the published state only.
+    pub(super) fn apply_ahead(
+        &self,
+        snapshot: Option<(Term, u64, &[u8])>,
+        entries: Vec<Entry>,
+    ) -> Result<(), String> {
+        let mut shared = self.shared();
+        let shared = &mut *shared;
+        if let Some((term, index, data)) = snapshot.filter(|it| it.1 > shared.newest().index) {
+            let restored = run_blocking(|| snapshot::restore(data));
+            let (mut state, dedup) = restored.map_err(|e| e.to_string())?;
+            (state.term, state.index) = (term, index);
+            self.publish_replacement(&state);
+            shared.ahead = Some((state, dedup));
+        }
+        for entry in entries {
+            let (id, newest) = (entry.log_id, shared.newest());
+            if id.index == newest.index && term_of(&id) != newest.term.0 {
+                return Err(format!("its entry {id} contradicts this node's"));
+            }
+            if id.index != newest.index + 1 {
+                continue;
+            }
+            let own = || (shared.state.clone(), shared.dedup.clone());
+            let (state, dedup) = shared.ahead.get_or_insert_with(own);
+            self.apply_entry(state, dedup, entry, true)?;
+            self.publish(state, None);
+        }
+        Ok(())
+    }
+
+    /// Applies an entry's writes, and returns their responses.
+    fn apply_entry(
+        &self,
+        state: &mut State,
+        dedup: &mut Dedup,
+        entry: Entry,
+        is_news: bool,
+    ) -> Result<Response, String> {
+        let writes = match entry.payload {
+            EntryPayload::Blank | EntryPayload::Membership(_) => Vec::new(),
+            EntryPayload::Normal(request) => match request.unsupported_level() {
+                None => request.0,
+                Some(level) => {
+                    return Err(format!(
+                        "the cluster is at level {level}, but this release supports only up to \
+                         {}: upgrade this node",
+                        Level::MAX_SUPPORTED
+                    ));
+                }
+            },
+        };
+        let (index, term) = (entry.log_id.index, Term(term_of(&entry.log_id)));
+        (state.index, state.term) = (index, term);
+        let mut responses = Vec::new();
+        if !writes.is_empty() {
+            run_blocking(|| {
+                for write in writes {
+                    let (response, change) = state::apply(state, dedup, index, term, write);
+                    responses.push(response);
+                    if is_news && change.is_some() {
+                        self.publish(state, change);
+                    }
+                }
+            });
+        }
+        Ok(Response(responses))
+    }
+
+    /// Publishes a state that was restored from a snapshot.
+    fn publish_replacement(&self, state: &State) {
+        let before = self.published.borrow().cib.clone();
+        let change = Change {
+            index: state.index,
+            before,
+            after: state.cib.clone(),
+            patch: None,
+            write: None,
+            outcome: None,
+            members_changed: true,
+        };
+        self.publish(state, Some(change));
+    }
+
     /// Publishes the state and the change to the rest of the daemon. Having no subscribers is not
     /// an error.
     fn publish(&self, state: &State, change: Option<Change>) {
@@ -114,6 +213,17 @@ impl Machine {
 }
 
 impl Shared {
+    /// Returns the published state.
+    fn newest(&self) -> &State {
+        self.ahead.as_ref().map_or(&self.state, |(state, _)| state)
+    }
+
+    /// Returns whether this index is beyond the published state. The log has then caught up.
+    fn overtake(&mut self, index: u64) -> bool {
+        self.ahead.take_if(|(state, _)| state.index < index);
+        self.ahead.is_none()
+    }
+
     /// Replaces the whole state with a snapshot.
     fn restore_snapshot(
         &mut self,
@@ -180,46 +290,20 @@ impl RaftStateMachine<TypeConfig> for Machine {
                     &why,
                 ));
             }
-            let (index, term) = (id.index, Term(term_of(&id)));
-            let mut write_responses = Vec::new();
             shared.applied = Some(id);
-            shared.state.index = index;
-            shared.state.term = term;
-            match entry.payload {
-                EntryPayload::Blank => {}
-                EntryPayload::Membership(membership) => {
-                    shared.membership = StoredMembership::new(Some(id), membership);
-                }
-                EntryPayload::Normal(request) => {
-                    if let Some(level) = request.unsupported_level() {
-                        let why = format!(
-                            "the cluster is at level {level}, but this release supports only up \
-                             to {}: upgrade this node",
-                            Level::MAX_SUPPORTED
-                        );
-                        return Err(storage_error(
-                            ErrorSubject::StateMachine,
-                            ErrorVerb::Write,
-                            &why,
-                        ));
-                    }
-                    run_blocking(|| {
-                        for write in request.0 {
-                            let (state, dedup) = (&mut shared.state, &mut shared.dedup);
-                            let (response, change) = state::apply(state, dedup, index, term, write);
-                            write_responses.push(response);
-                            if change.is_some() {
-                                self.publish(&shared.state, change);
-                            }
-                        }
-                    });
-                }
+            if let EntryPayload::Membership(membership) = &entry.payload {
+                shared.membership = StoredMembership::new(Some(id), membership.clone());
             }
+            let is_news = shared.overtake(id.index);
+            let response = self.apply_entry(&mut shared.state, &mut shared.dedup, entry, is_news);
+            let failed = |why| storage_error(ErrorSubject::StateMachine, ErrorVerb::Write, &why);
+            responses.push(response.map_err(failed)?);
             if shared.state.level() >= Level::PROTOBUF {
                 self.store.upgrade_encoding();
             }
-            self.publish(&shared.state, None);
-            responses.push(Response(write_responses));
+            if is_news {
+                self.publish(&shared.state, None);
+            }
         }
         Ok(responses)
     }
@@ -264,20 +348,13 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 &"raft was restarted",
             ));
         }
-        let before = shared.state.cib.clone();
         shared
             .restore_snapshot(meta, data)
             .map_err(|e| storage_error(subject(), ErrorVerb::Read, &e))?;
-        let change = Change {
-            index: shared.state.index,
-            before,
-            after: shared.state.cib.clone(),
-            patch: None,
-            write: None,
-            outcome: None,
-            members_changed: true,
-        };
-        self.publish(&shared.state, Some(change));
+        let index = shared.state.index;
+        if shared.overtake(index) {
+            self.publish_replacement(&shared.state);
+        }
         Ok(())
     }
 

@@ -35,12 +35,14 @@ mod new_member;
 mod offline;
 mod ownership;
 mod records;
+mod replica;
 #[cfg(any(debug_assertions, feature = "simulation"))]
 #[doc(hidden)]
 pub mod simulated;
 mod snapshot;
 mod state;
 mod store;
+mod store_health;
 mod tasks;
 #[doc(hidden)]
 pub mod two_node;

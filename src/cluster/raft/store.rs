@@ -22,6 +22,7 @@ use uuid::Uuid;
 
 use super::codec::RecordEncoding;
 use super::records::{self, Commit, LoadedStore};
+use super::store_health::{SpaceReserve, StoreHealth};
 use super::two_node::TwoNodeRecord;
 use super::type_config::{Entry, LogId, SnapshotMeta, Vote};
 use super::types::Error;
@@ -36,6 +37,11 @@ pub(super) const DATABASE_FILE: &str = "raft.redb";
 pub(super) const TAIL_FILE: &str = "raft.tail";
 /// Maximum number of queued writes per group commit.
 const MAX_GROUP_COMMIT_WRITES: usize = 64;
+/// The first and the longest delay before a failed commit is repeated.
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+
+/// The open database. `None` once closed, and while it is being reopened after a disk error.
+type DatabaseSlot = Arc<Mutex<Option<Arc<Database>>>>;
 
 /// Identity of a data directory. It is used to reject a directory that was copied from another node
 /// or assembled from the files of two directories.
@@ -109,8 +115,8 @@ pub struct Store {
 struct Inner {
     path: PathBuf,
     identity: Identity,
-    /// `None` once closed.
-    db: Mutex<Option<Arc<Database>>>,
+    db: DatabaseSlot,
+    health: Arc<StoreHealth>,
     jobs: Mutex<Option<mpsc::Sender<(Write, WriteCallback)>>>,
     writer: Mutex<Option<std::thread::JoinHandle<()>>>,
     /// The Raft commit index, persisted with the next database commit. If a crash loses the latest
@@ -182,10 +188,7 @@ impl Store {
         if !path.exists() {
             return Err(missing_store_error(&path, expected));
         }
-        // A corrupt file can trip redb's assertions, so a panic here means corruption.
-        let opened = std::panic::catch_unwind(AssertUnwindSafe(|| records::load(&path)));
-        let unreadable = |_| corruption_error(&path, "its structure", "it cannot be read");
-        let loaded = opened.map_err(unreadable)??;
+        let loaded = load_database(&path)?;
         if let Some(expected) = expected
             && *expected != loaded.identity
         {
@@ -230,7 +233,8 @@ impl Store {
             ));
         }
 
-        let db = Arc::new(db);
+        let db = Arc::new(Mutex::new(Some(Arc::new(db))));
+        let health = Arc::<StoreHealth>::default();
         let committed = Arc::new(Mutex::new(contents.committed));
         let uses_protobuf = Arc::new(AtomicBool::new(encoding == RecordEncoding::Protobuf));
         let snapshot_rejection = Arc::new(Mutex::new(None));
@@ -243,6 +247,8 @@ impl Store {
             queue,
             broken: None,
             db: Arc::clone(&db),
+            health: Arc::clone(&health),
+            reserve: None,
             path: path.clone(),
             incarnation: identity.incarnation,
             commit_number,
@@ -258,7 +264,8 @@ impl Store {
         let inner = Inner {
             path,
             identity,
-            db: Mutex::new(Some(db)),
+            db,
+            health,
             jobs: Mutex::new(Some(jobs)),
             writer: Mutex::new(None),
             committed,
@@ -276,12 +283,22 @@ impl Store {
         self.inner.identity
     }
 
+    /// Returns whether writes complete.
+    pub(super) fn health(&self) -> &StoreHealth {
+        &self.inner.health
+    }
+
     /// Queues a write. `done` is called once it is durable, in submission order.
     pub(crate) fn write(&self, write: Write, done: WriteCallback) {
         let jobs = self.inner.jobs.lock().expect("no panic while held");
-        if let Some(sender) = jobs.as_ref()
-            && let Err(mpsc::SendError((_, done))) = sender.send((write, done))
-        {
+        let Some(sender) = jobs.as_ref() else { return };
+        let health = Arc::clone(&self.inner.health);
+        health.record_queued();
+        let done: WriteCallback = Box::new(move |result| {
+            health.record_completed();
+            done(result);
+        });
+        if let Err(mpsc::SendError((_, done))) = sender.send((write, done)) {
             done(Err(Error::Stopped("its store is closed".into())));
         }
     }
@@ -362,6 +379,7 @@ impl Store {
 
     /// Waits for the writer thread and closes the file.
     pub fn close(&self) {
+        self.inner.health.stop_retries();
         drop(self.inner.jobs.lock().expect("no panic while held").take());
         let thread = self
             .inner
@@ -379,6 +397,12 @@ impl Store {
         }
         drop(self.inner.db.lock().expect("no panic while held").take());
     }
+}
+
+fn load_database(path: &Path) -> Result<LoadedStore, Error> {
+    // A corrupt file can trip redb's assertions, so a panic here means corruption.
+    let opened = std::panic::catch_unwind(AssertUnwindSafe(|| records::load(path)));
+    opened.map_err(|_| corruption_error(path, "its structure", "it cannot be read"))?
 }
 
 /// Makes the first commit to a new database.
@@ -411,9 +435,11 @@ impl FinishedCommit {
 /// Performs the blocking disk writes, on a thread of its own.
 pub(super) struct Writer {
     pub(super) queue: mpsc::Receiver<(Write, WriteCallback)>,
-    /// The error of the first failed commit.
+    /// The error of the first commit that was given up.
     broken: Option<Error>,
-    db: Arc<Database>,
+    db: DatabaseSlot,
+    health: Arc<StoreHealth>,
+    reserve: Option<SpaceReserve>,
     path: PathBuf,
     incarnation: Uuid,
     commit_number: u64,
@@ -430,9 +456,13 @@ pub(super) struct Writer {
 
 impl Writer {
     fn run(mut self) {
+        self.reserve = SpaceReserve::new(&self.path);
         while let Ok((first, done)) = self.queue.recv() {
             if let Some(commit) = self.commit_group(first, done) {
                 commit.notify();
+            }
+            if let Some(reserve) = &mut self.reserve {
+                reserve.renew();
             }
         }
         let closed = Error::Stopped("its store is closed".into());
@@ -465,10 +495,9 @@ impl Writer {
             return None;
         }
         let (writes, waiting): (Vec<_>, Vec<_>) = ready.into_iter().unzip();
-        // After a failed write the disk contents are unknown, so never write again.
         let result = match &self.broken {
             Some(error) => Err(error.clone()),
-            None => self.commit(&writes),
+            None => self.commit_with_retries(&writes),
         };
         if let Err(error) = &result
             && self.broken.is_none()
@@ -484,7 +513,55 @@ impl Writer {
         Some(FinishedCommit { waiting, result })
     }
 
+    /// Repeats a commit for as long as the disk rejects it. Writes are idempotent, so it does not
+    /// matter whether a failed attempt has reached the disk.
+    fn commit_with_retries(&mut self, writes: &[Write]) -> Result<(), Error> {
+        let (mut result, mut delay) = (self.commit(writes), RETRY_DELAYS.0);
+        while let Err(error @ Error::Disk { .. }) = &result {
+            if self.health.set_failure(Some(error.to_string())).is_none() {
+                tracing::error!(
+                    path = %self.path.display(),
+                    %error,
+                    "{error}. This node's resources keep running, but it cannot vote or lead \
+                     until the disk works again; retrying"
+                );
+            }
+            if !self.health.pause(delay) {
+                return result;
+            }
+            delay = RETRY_DELAYS.1.min(delay * 2);
+            result = self.reopen().and_then(|()| self.commit(writes));
+        }
+        if self.health.set_failure(None).is_some() && result.is_ok() {
+            let path = self.path.display();
+            tracing::warn!(%path, "{path} can be written again");
+        }
+        result
+    }
+
+    /// Opens and verifies the files again. After a failed write their contents are unknown, and
+    /// the file system may have been mounted again.
+    fn reopen(&mut self) -> Result<(), Error> {
+        let closed = self.db.lock().expect("no panic while held").take();
+        drop((closed, self.reserve.take()));
+        let loaded = load_database(&self.path)?;
+        if loaded.identity.incarnation != self.incarnation
+            || loaded.commit_number < self.commit_number
+        {
+            let record = format!("commit {}", self.commit_number);
+            let detail = "it is missing after a disk error";
+            return Err(corruption_error(&self.path, &record, detail));
+        }
+        self.tail = Box::new(open_tail(self.path.parent().unwrap_or(&self.path))?);
+        (self.commit_number, self.encoding) = (loaded.commit_number, loaded.encoding);
+        self.reserve = SpaceReserve::new(&self.path);
+        *self.db.lock().expect("no panic while held") = Some(Arc::new(loaded.db));
+        Ok(())
+    }
+
     fn commit(&mut self, writes: &[Write]) -> Result<(), Error> {
+        let db = self.db.lock().expect("no panic while held").clone();
+        let db = db.ok_or_else(|| Error::Stopped("its store is closed".into()))?;
         #[cfg(test)]
         self.faults
             .wait_or_fail()
@@ -503,7 +580,7 @@ impl Writer {
             encoding,
             upgrades_encoding: encoding != self.encoding,
         };
-        let write = || commit.write(&self.db, None);
+        let write = || commit.write(&db, None);
         let began_us = clock::boot_us();
         match std::panic::catch_unwind(AssertUnwindSafe(write)) {
             Ok(result) => result.map_err(|e| disk_error("write to", &self.path, &e))?,

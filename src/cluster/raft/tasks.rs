@@ -203,7 +203,8 @@ impl Inner {
         let before = |id: &&NodeId| **id < self.me && metrics.current_leader != Some(**id);
         ElectionInput {
             leading: metrics.state == ServerState::Leader,
-            voter: voters.contains(&self.me),
+            // A candidate must store its vote.
+            voter: voters.contains(&self.me) && !self.store.health().is_retrying(),
             sole_voter: voters.len() == 1,
             rank: voters.iter().filter(before).count() as u64,
             last_contact: Mono(self.leader_contact_ms.load(Ordering::Relaxed)).max(
@@ -252,12 +253,17 @@ impl Inner {
     fn publish_leadership(&self) {
         let metrics = self.metrics();
         let is_overdue = self.is_leader_overdue(&metrics);
+        let (term, leader) = match self.reported_leader(metrics.current_term) {
+            Some((term, leader)) => (term, Some(leader)),
+            None => (Term(metrics.current_term), metrics.current_leader),
+        };
         let now = Leadership {
-            term: Term(metrics.current_term),
-            leader: metrics
-                .current_leader
+            term,
+            leader: leader
                 .filter(|id| (*id == self.me || !is_overdue) && self.two_node.is_raft_enabled()),
-            mine: self.two_node.is_raft_enabled() && self.is_established_leader(&metrics),
+            mine: leader == Some(self.me)
+                && self.two_node.is_raft_enabled()
+                && self.is_established_leader(&metrics),
         };
         self.leadership.send_if_modified(|old| {
             let changed = *old != now;

@@ -106,6 +106,8 @@ impl Disk {
         let loaded = records::read_database(&database_path(), self.open_database()?)?;
         let tail = Box::new(self.tail_file());
         let (store, contents, writer) = Store::assemble(database_path(), loaded, tail)?;
+        // A retry would block the simulator's only thread.
+        store.health().stop_retries();
         let writer = StoreWriter {
             writer,
             disk: self.clone(),

@@ -21,6 +21,7 @@ use crate::terms::NodeId;
 use crate::xml::Element;
 
 mod disks;
+mod failing_disks;
 mod two_node;
 mod voters;
 
@@ -485,28 +486,6 @@ async fn member_with_a_restored_disk_catches_up() {
     assert!(node.leadership().borrow().mine);
     back.barrier().await.expect("it follows");
     assert_eq!(value(&back, "option"), Some("new".into()));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leader_stops_with_the_reason_when_its_disk_fails() {
-    let cluster = Cluster::with_three_voters().await;
-    let old = cluster.wait_leader().await;
-    let node = cluster.node(old);
-    node.inner
-        .store
-        .faults()
-        .fails
-        .store(true, Ordering::SeqCst);
-    let writer = node.clone();
-    let writing = tokio::spawn(async move { writer.propose(set("option", "lost?")).await });
-    let why = tokio::time::timeout(Duration::from_secs(5), node.stopped()).await;
-    let why = why.expect("it stops at once");
-    assert!(why.contains("injected failure"), "{why}");
-    assert!(writing.await.expect("no panic").is_err());
-    cluster.kill(old).await;
-    let new = cluster.wait_leader().await;
-    let written = cluster.node(new).propose(set("option", "after")).await;
-    assert!(done(&written.expect("written")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

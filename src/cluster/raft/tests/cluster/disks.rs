@@ -1,4 +1,4 @@
-//! Disk failures, rejected snapshots, and store format upgrades.
+//! Restored disks, rejected snapshots, and store format upgrades.
 
 use super::*;
 use crate::files::add_checksum;
@@ -8,28 +8,6 @@ use crate::raft::network::{Message, Reply, decode, encode};
 use crate::raft::store::Write;
 use crate::raft::tests::open;
 use crate::raft::type_config::{Entry, Request};
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn isolated_leader_stops_when_its_disk_fails() {
-    let cluster = Cluster::with_three_voters().await;
-    let leader = cluster.wait_leader().await;
-    let node = cluster.node(leader);
-    for other in (1..=3).map(NodeId).filter(|id| *id != leader) {
-        cluster
-            .network
-            .disconnected
-            .lock()
-            .expect("lock not poisoned")
-            .insert(other);
-    }
-    let fails = &node.inner.store.faults().fails;
-    fails.store(true, Ordering::SeqCst);
-    let writer = node.clone();
-    tokio::spawn(async move { writer.propose(set("option", "lost")).await });
-    let why = tokio::time::timeout(Duration::from_secs(5), node.stopped()).await;
-    let why = why.expect("Raft stops, so that the daemon can restart");
-    assert!(why.contains("failed"), "{why}");
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_pending_write_was_replaced_by_a_snapshot_can_lead_again() {
