@@ -15,6 +15,8 @@ pub mod raft;
 
 mod op_digest;
 
+pub mod degradation;
+
 pub mod coordinator;
 pub mod presence;
 
@@ -26,6 +28,8 @@ pub mod fencer;
 pub mod agents;
 
 pub mod node;
+
+pub mod progress;
 
 pub mod rpc;
 

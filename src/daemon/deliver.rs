@@ -13,10 +13,14 @@ use tokio::sync::watch;
 use crate::coordinator;
 use crate::executor;
 use crate::presence;
+use crate::progress::Backlog;
 use crate::raft::Raft;
 use crate::rpc::{PeerRequest, PeerResponse, Peers};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, NodeName, Term, TransitionKey};
+
+/// The commands and results that this daemon has not delivered yet. Their age shows a degraded node.
+pub(super) static BACKLOG: Backlog = Backlog::new();
 
 /// Retry interval.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -137,6 +141,7 @@ pub(super) fn deliver_command(
     };
     tokio::spawn(async move {
         let delivery = async {
+            let _undelivered = BACKLOG.command(to);
             let mut rejections = 0;
             while highest_term.load(Ordering::Acquire) <= term.0 {
                 match notifier.peers.call(to, &request).await {

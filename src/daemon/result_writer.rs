@@ -208,6 +208,7 @@ impl WriterTask {
 /// has quorum, because the cluster would then not know what runs where. Every retry resends the
 /// identical write, so it is applied only once.
 pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> WriteResult {
+    let _unwritten = super::deliver::BACKLOG.results();
     loop {
         match raft.write(write.clone()).await {
             Ok(response) => {

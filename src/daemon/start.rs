@@ -377,6 +377,11 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         "the reload handler",
         super::reload::exit_on_signal(executor.clone(), Some((raft.clone(), reload_requests))),
     );
+    let backlog = &super::deliver::BACKLOG;
+    supervisor.spawn(
+        "the progress monitor",
+        crate::progress::run(raft.clone(), presence.clone(), timing.presence, backlog),
+    );
     supervisor.spawn(
         "housekeeping",
         super::housekeeping::run_loop(raft.clone(), name.clone()),

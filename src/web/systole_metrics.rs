@@ -10,6 +10,7 @@ use crate::cib::config::moves::Move;
 use crate::clock;
 use crate::counts::{MetricFamily, MetricKind};
 use crate::rpc::{ClusterStatus, PathState};
+use systole_admin::analysis::degraded::degraded_nodes;
 use systole_admin::analysis::service::services;
 use systole_admin::ops::facts::facts_of;
 use systole_admin::show;
@@ -40,7 +41,20 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
         "Mechanism that stops a lost node before its resources are recovered; 1 for the one in \
          effect.",
     );
+    let mut degraded = MetricFamily::gauge(
+        "systole_node_degraded",
+        "Whether a node sends heartbeats but makes no progress, by cause.",
+    );
+    let degraded_nodes = degraded_nodes(cib, &facts);
     for node in show::protections(cib, &facts) {
+        let found = degraded_nodes.iter().find(|it| it.name == node.node);
+        for cause in ["disk", "unreachable"] {
+            let labels = [("cause", cause), ("node", node.node.as_str())];
+            degraded.add(
+                &labels,
+                bool_value(found.is_some_and(|it| it.cause() == cause)),
+            );
+        }
         for by in PROTECTION_MECHANISMS {
             let labels = [("by", by), ("node", node.node.as_str())];
             protection.add(&labels, bool_value(by == node.by));
@@ -61,7 +75,7 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
     )
     .with(&[("lifetime", "limited")], limited as f64)
     .with(&[("lifetime", "forever")], (moves.len() - limited) as f64);
-    let mut families = vec![states, protection, devices, moves];
+    let mut families = vec![states, protection, degraded, devices, moves];
     families.extend(load_balancer_metrics::build_families(
         &show::service_states::LoadBalancerStates::all(&facts),
     ));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 33] = [
+const ORDER: [&str; 36] = [
     "seeded",
     "terms",
     "xml",
@@ -30,6 +30,7 @@ const ORDER: [&str; 33] = [
     "agents",
     "raft",
     "op_digest",
+    "degradation",
     "presence",
     "coordinator",
     "executor",
@@ -37,6 +38,7 @@ const ORDER: [&str; 33] = [
     "attributes",
     "alerts",
     "node",
+    "progress",
     "rpc",
     // Each crate's deprecated method names: they may use any module, and no module uses them.
     "released",

@@ -5,6 +5,7 @@
 //! Side effects: runs local agents to read their metadata.
 
 pub mod dashboard;
+pub mod degraded;
 pub mod doctor;
 pub mod events;
 pub mod explain;

@@ -2,6 +2,7 @@
 //! usually `crm explain`.
 
 use super::{
+    degraded,
     explain::{self, ExplainContext},
     fencing_attempts::FencingAttempts,
     pending_ops::{self, PendingOperation},
@@ -59,6 +60,13 @@ pub fn find_problems(
         let attempts = FencingAttempts::for_node(facts, node, &fencing);
         found.extend(node_problem(facts, node, &protections, attempts.as_ref()));
     }
+    let degraded = degraded::degraded_nodes(cib, facts).into_iter();
+    found.extend(degraded.map(|node| ClusterProblem {
+        what: format!("node {}", node.name),
+        why: node.symptom().into(),
+        is_sentence: false,
+        look: "crm doctor".into(),
+    }));
     // Run the policy engine only if a resource has a problem.
     let mut planned: Option<ExplainContext> = None;
     let plan = || {

@@ -312,9 +312,14 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
     lines
 }
 
-/// Reports a hung disk on the queried node. A node can detect this only for its own disk, so `crm
+/// Reports a hung or failing disk on the queried node. A node can detect this only for its own disk, so `crm
 /// doctor` queries every node.
 fn hung_disk_warning(cluster: &ClusterStatus) -> Option<String> {
+    if let Some(error) = cluster.more["disk_error"].as_str() {
+        return Some(format!(
+            "DISK FAILS on this node: {error}; its resources keep running; check df -h and dmesg"
+        ));
+    }
     let busy_ms = cluster.more["disk_busy_ms"].as_u64()?;
     (busy_ms > DISK_HANGS_MS).then(|| {
         let busy = crate::terms::span::readable(busy_ms);
@@ -327,8 +332,8 @@ fn full_disk_warning(cluster: &ClusterStatus) -> Option<String> {
     let free = cluster.more["disk_free_mib"].as_u64()?;
     (free < DISK_FULL_MIB).then(|| {
         format!(
-            "DISK FULL on this node: {free} MiB left; the daemon exits if it cannot write its \
-             log; check df -h"
+            "DISK FULL on this node: {free} MiB left; when its reserve is used up, the node \
+             cannot vote; check df -h"
         )
     })
 }

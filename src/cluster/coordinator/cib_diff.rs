@@ -4,6 +4,7 @@
 
 use crate::cib::Cib;
 use crate::cib::status::attribute::FEATURE_SET;
+use crate::degradation::Degradation;
 use crate::terms::{ExecStatus, OcfExit, OpKey, TransitionKey};
 use crate::xml::Element;
 
@@ -14,6 +15,8 @@ pub(super) enum CibChange {
     Configuration,
     /// A change below `/cib/status/tickets`.
     Tickets,
+    /// A node became unreachable, or is reachable again.
+    Reachability { node: String },
     /// Transient attributes of a node were set or changed.
     Transient { node: String },
     /// Transient attributes of a node were removed.
@@ -174,6 +177,11 @@ fn compare_node(
     configuration: Option<&Element>,
     changes: &mut Vec<CibChange>,
 ) {
+    let is_unreachable = |state| Degradation::read(state) == Some(Degradation::Unreachable);
+    if old_element.is_some_and(is_unreachable) != is_unreachable(new_element) {
+        let node = id.to_owned();
+        changes.push(CibChange::Reachability { node });
+    }
     compare_transient(id, old_element, new_element, configuration, changes);
     let old = old_element.and_then(resources_of);
     let Some(new) = resources_of(new_element) else {

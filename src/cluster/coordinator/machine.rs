@@ -24,6 +24,7 @@ use crate::terms::{
 };
 
 mod backoff;
+mod degraded;
 mod dispatch;
 mod failure;
 mod fencing;

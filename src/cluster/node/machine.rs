@@ -24,6 +24,7 @@ use crate::attributes;
 use crate::cib::{self, Cib, Command};
 use crate::clock::Mono;
 use crate::coordinator::{self, CommandAuthority};
+use crate::degradation::{self, Degradation};
 use crate::executor;
 use crate::fencer;
 use crate::presence::{self, PeerState};
@@ -326,6 +327,9 @@ impl Machine {
             (Some(b), Some(a)) => !b.ptr_eq(a),
             (b, a) => b.is_some() != a.is_some(),
         };
+        if !degradation::all(&before).eq(degradation::all(&after)) {
+            self.update_fencer_peers(now, effects);
+        }
         if !coordinator::ownership::is_unchanged(&before, &after) {
             self.on_ownership_changed();
         }
@@ -417,7 +421,12 @@ impl Machine {
                 || !self.authority_inputs.leadership.mine
                 || now.presence.peers.iter().any(is_alive)
         };
-        let members = self.members.iter().filter(|m| alive(m.id));
+        let is_reachable = |id: NodeId| {
+            id == self.settings.me
+                || Degradation::of_node(&self.cib, &id.to_string())
+                    != Some(Degradation::Unreachable)
+        };
+        let members = (self.members.iter()).filter(|m| alive(m.id) && is_reachable(m.id));
         let names = members.map(|m| m.name.clone()).collect();
         effects.push(Effect::Fencer(fencer::Event::Peers(names)));
     }

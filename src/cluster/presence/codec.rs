@@ -10,11 +10,13 @@ use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
+use super::progress::{self, Progress};
 use super::quorum_lease::VoterConfigId;
 use super::types::{
     AdvertisedPolicy, Event, LeaderGrant, LeaseRefusal, QuorumHeartbeat, RenewalRequest, Startup,
     VoterResponse,
 };
+use crate::progress_wire;
 use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, Term};
 use crate::wire::lease;
 
@@ -27,7 +29,7 @@ const MAX_POSTCARD_BYTES: usize = 512;
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum LeaseRequest {
     Renewal(RenewalRequest),
-    Heartbeat(QuorumHeartbeat),
+    Heartbeat(QuorumHeartbeat, Progress),
 }
 
 /// A response to a lease request.
@@ -42,14 +44,18 @@ impl LeaseRequest {
     pub(super) fn sender(&self) -> NodeId {
         match self {
             Self::Renewal(renewal) => renewal.node,
-            Self::Heartbeat(heartbeat) => heartbeat.node,
+            Self::Heartbeat(heartbeat, _) => heartbeat.node,
         }
     }
 
+    /// Returns the event for an authenticated request, and records its progress report.
     pub(super) fn event(self) -> Event {
         match self {
             Self::Renewal(renewal) => Event::Renewal(renewal),
-            Self::Heartbeat(heartbeat) => Event::Question(heartbeat),
+            Self::Heartbeat(heartbeat, progress) => {
+                progress::record(heartbeat.node, progress);
+                Event::Question(heartbeat)
+            }
         }
     }
 }
@@ -81,8 +87,11 @@ impl LeaseFrame for LeaseRequest {
                 let body = postcard::to_stdvec(renewal).map_err(io::Error::other)?;
                 Ok((0, body))
             }
-            Self::Heartbeat(heartbeat) => {
-                Ok((PROTOBUF_FLAG, encode_heartbeat(heartbeat).encode_to_vec()))
+            Self::Heartbeat(heartbeat, progress) => {
+                let progress = Some(*progress).filter(|it| *it != Progress::default());
+                let mut body = encode_heartbeat(heartbeat).encode_to_vec();
+                body.extend(progress_wire::Heartbeat { progress }.encode_to_vec());
+                Ok((PROTOBUF_FLAG, body))
             }
         }
     }
@@ -94,7 +103,9 @@ impl LeaseFrame for LeaseRequest {
 
     fn decode_protobuf(body: &[u8]) -> io::Result<Self> {
         let heartbeat = lease::Question::decode(body).map_err(io::Error::other)?;
-        Ok(Self::Heartbeat(decode_heartbeat(heartbeat)))
+        let appended = progress_wire::Heartbeat::decode(body).map_err(io::Error::other)?;
+        let progress = appended.progress.unwrap_or_default();
+        Ok(Self::Heartbeat(decode_heartbeat(heartbeat), progress))
     }
 }
 
@@ -349,19 +360,26 @@ mod tests {
     #[tokio::test]
     async fn quorum_lease_messages_round_trip() {
         let voter_config = VoterConfigId { term: 3, index: 77 };
-        let heartbeat = LeaseRequest::Heartbeat(QuorumHeartbeat {
-            node: NodeId(2),
-            life: u64::MAX,
-            number: 9_000,
-            heard: 8_900,
-            term: Term(4),
-            roll: voter_config,
-            wanted_ms: 10_000,
-            word: POLICY,
-            doubts: vec![NodeId(1), NodeId(3)],
-            dead: vec![(NodeId(3), 17)],
-            suspects: vec![(NodeId(4), 4_800)],
-        });
+        let heartbeat = LeaseRequest::Heartbeat(
+            QuorumHeartbeat {
+                node: NodeId(2),
+                life: u64::MAX,
+                number: 9_000,
+                heard: 8_900,
+                term: Term(4),
+                roll: voter_config,
+                wanted_ms: 10_000,
+                word: POLICY,
+                doubts: vec![NodeId(1), NodeId(3)],
+                dead: vec![(NodeId(3), 17)],
+                suspects: vec![(NodeId(4), 4_800)],
+            },
+            Progress {
+                unwritten_ms: 12_000,
+                unreached_ms: Some(0),
+                ..Progress::default()
+            },
+        );
         assert_eq!(round_trip(&heartbeat).await.1, heartbeat);
         let refusal = |node, ends_in_ms, advertised| LeaseRefusal {
             node: NodeId(node),

@@ -257,7 +257,7 @@ impl Client {
     /// Sends a heartbeat, if there is a session. Renewal requests to the leader (cluster level 1)
     /// go over TCP only.
     pub(super) fn send(&self, request: &LeaseRequest) {
-        if let (Some(connected), LeaseRequest::Heartbeat(_)) = (&*self.0.borrow(), request)
+        if let (Some(connected), LeaseRequest::Heartbeat(..)) = (&*self.0.borrow(), request)
             && let Some(datagram) = connected.cipher.borrow_mut().seal(request)
         {
             let _ = connected.socket.try_send(&datagram);
@@ -274,10 +274,13 @@ mod tests {
     fn only_fresh_intact_datagram_from_peer_is_accepted() {
         let secret = SessionSecret(std::array::from_fn(|at| at as u8));
         let (mut node, mut voter) = Cipher::pair(&secret);
-        let request = LeaseRequest::Heartbeat(QuorumHeartbeat {
-            number: 7,
-            ..QuorumHeartbeat::default()
-        });
+        let request = LeaseRequest::Heartbeat(
+            QuorumHeartbeat {
+                number: 7,
+                ..QuorumHeartbeat::default()
+            },
+            Default::default(),
+        );
         let datagram = node.seal(&request).expect("it is short");
         for at in 0..datagram.len() {
             let mut damaged = datagram.clone();

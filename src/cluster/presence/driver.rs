@@ -15,6 +15,7 @@ use super::lease_store::VoterRecordStore;
 use super::links::{self, LeaseListeners};
 use super::machine::Machine;
 use super::paths::HeartbeatPaths;
+use super::progress::ProgressBoard;
 use super::quorum_lease::{VoterConfigId, VoterRecord};
 use super::tcp_probe;
 use super::timing::Timing;
@@ -77,6 +78,7 @@ pub struct Handle {
     addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
     view: watch::Receiver<LeaseSnapshot>,
     on_renewal: Arc<OnceLock<RenewalCallback>>,
+    progress: ProgressBoard,
 }
 
 /// Called on the lease thread with each snapshot that extends the lease. It must not block.
@@ -99,6 +101,11 @@ impl Handle {
     #[doc(hidden)]
     pub fn on_renewal(&self, call: impl Fn(&LeaseSnapshot) + Send + Sync + 'static) {
         let _ = self.on_renewal.set(Box::new(call));
+    }
+
+    /// Returns the progress reports that heartbeats carry.
+    pub(crate) fn progress(&self) -> &ProgressBoard {
+        &self.progress
     }
 
     /// Returns the latest snapshot of the lease and peer state.
@@ -135,7 +142,9 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         addresses: Arc::default(),
         view,
         on_renewal: Arc::default(),
+        progress: ProgressBoard::default(),
     };
+    let progress = handle.progress.clone();
     let addresses = Arc::clone(&handle.addresses);
     let snapshot_out = (snapshot_out, Arc::clone(&handle.on_renewal));
     std::thread::Builder::new()
@@ -173,6 +182,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
                     effects,
                     snapshot_out,
                     addresses,
+                    progress,
                 )
                 .await;
             });
@@ -187,7 +197,9 @@ async fn run(
     effects_out: mpsc::UnboundedSender<Effect>,
     (view, on_renewal): (watch::Sender<LeaseSnapshot>, Arc<OnceLock<RenewalCallback>>),
     addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
+    progress: ProgressBoard,
 ) {
+    progress.attach_to_thread();
     let machine = Machine::new(settings.node, settings.incarnation, settings.timing);
     let mut machine = machine.with_voter_record(settings.notebook.read());
     let mut paths = HeartbeatPaths::new(settings.tls.clone(), settings.timing, events.clone());
@@ -231,6 +243,7 @@ async fn run(
                 tcp_probe::probe_node(node, addresses_of(node), settings.timing, events.clone());
             probes.insert(node, tokio::task::spawn_local(probe));
         }
+        machine.set_excluded(progress.excluded());
         machine.step(now, event, &mut effects);
         let mut for_daemon = Vec::new();
         for effect in effects.drain(..) {
@@ -248,7 +261,7 @@ async fn run(
                         now,
                         to,
                         addresses_of(to),
-                        &LeaseRequest::Heartbeat(heartbeat),
+                        &LeaseRequest::Heartbeat(heartbeat, progress.own()),
                     );
                 }
                 Effect::Answer(to, grant) => links::send_response(to, &LeaseResponse::Grant(grant)),

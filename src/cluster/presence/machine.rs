@@ -178,6 +178,12 @@ impl Machine {
         self
     }
 
+    /// Sets the nodes whose heartbeats this node ignores while it leads. They are lost as soon as
+    /// they are suspected.
+    pub(crate) fn set_excluded(&mut self, nodes: BTreeSet<NodeId>) {
+        self.quorum.excluded = nodes;
+    }
+
     /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Mono, event: Event, effects: &mut Vec<Effect>) {
         if self.last_step.is_none() {
@@ -228,6 +234,7 @@ impl Machine {
             Event::TermApplied(term) => self.quorum.applied_term = term,
             Event::Noted => self.quorum.on_record_persisted(),
             Event::Fenced(fenced) => self.quorum.has_fence_device = fenced,
+            Event::Question(heartbeat) if self.is_excluded(heartbeat.node) => {}
             Event::Question(heartbeat) => self.on_heartbeat(now, heartbeat, effects),
             Event::Answer {
                 from,

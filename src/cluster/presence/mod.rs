@@ -17,6 +17,7 @@ mod lease_store;
 mod links;
 mod machine;
 mod paths;
+mod progress;
 mod quorum_lease;
 mod tcp_probe;
 mod timing;
@@ -25,6 +26,7 @@ mod types;
 pub use driver::{Handle, OVERLAP_MS, Settings, Tls, spawn};
 pub use lease_store::VoterRecordStore;
 pub use machine::{Machine, QUORUM_LEASE_LEVEL};
+pub(crate) use progress::Progress;
 pub use quorum_lease::{LONGEST_LEASE_MS, VoterConfigId, VoterRecord};
 pub use timing::Timing;
 pub use types::{

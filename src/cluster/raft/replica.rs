@@ -82,6 +82,16 @@ impl Raft {
         self.inner.send_fetch(peer, &request).await.is_some()
     }
 
+    /// Returns the index of the last entry in this node's log.
+    pub(crate) fn last_log_index(&self) -> u64 {
+        self.inner.log.last().map_or(0, |id| id.index)
+    }
+
+    /// Returns when this node sent the last message that the peer has acknowledged.
+    pub(crate) fn last_ack(&self, peer: NodeId) -> Option<Mono> {
+        self.inner.acks.last_ack(peer)
+    }
+
     /// Returns the error of the store's write that is being retried.
     pub(crate) fn disk_failure(&self) -> Option<String> {
         self.inner.store.health().failure()

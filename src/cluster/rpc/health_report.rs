@@ -13,7 +13,7 @@ pub const HEALTH_REPORT_CALL: &str = "checkup";
 pub const DISK_HANGS_MS: u64 = 1_000;
 
 /// Threshold of free disk space, in MiB. With less space, the next snapshot may not fit, and a
-/// daemon that cannot write its log exits.
+/// node that cannot write its log cannot vote.
 pub const DISK_FULL_MIB: u64 = 64;
 
 /// A request for a health report.

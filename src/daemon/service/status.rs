@@ -99,6 +99,7 @@ impl Service {
             "executor": { "running": running },
             "leaving": self.shutdown_handle.wait_reason(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
+            "disk_error": crate::progress::disk_failure(&self.raft),
             "disk_free_mib": crate::diagnostics::free_mib(self.executor.agent_environment()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
             "two_node": self.two_node_status(),

@@ -84,6 +84,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot reach {{ $labels.peer }} at {{ $labels.address }}'
           runbook: 'crm status full lists the network paths; repair this one to restore redundancy'
+      - alert: SystoleNodeDegraded
+        expr: max by (job, node, cause) (systole_node_degraded) == 1
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.node }} is degraded ({{ $labels.cause }}), so the next failover may fail'
+          runbook: 'crm doctor names the cause and the remedy'
       - alert: SystoleDiskSlow
         expr: (histogram_quantile(0.99, sum by (job, instance, le) (rate(systole_disk_sync_seconds_bucket[5m]))) > 0.1) or (systole_disk_busy_seconds > 1)
         for: 5m

@@ -175,6 +175,21 @@ tests:
         runbook: 'crm status full lists the network paths; repair this one to restore redundancy'
 - interval: 1m
   input_series:
+  - series: 'systole_node_degraded{job="web",instance="h1:9664",node="h2",cause="disk"}'
+    values: '0x5 1x20'
+  alert_rule_test:
+  - eval_time: 5m
+    alertname: SystoleNodeDegraded
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: SystoleNodeDegraded
+    exp_alerts:
+    - exp_labels: {job: 'web', node: 'h2', cause: 'disk', severity: 'ticket'}
+      exp_annotations:
+        summary: 'h2 is degraded (disk), so the next failover may fail'
+        runbook: 'crm doctor names the cause and the remedy'
+- interval: 1m
+  input_series:
   - series: 'systole_disk_busy_seconds{job="web",instance="h1:9664"}'
     values: '0x5 5x20'
   alert_rule_test:

@@ -7,6 +7,7 @@ use super::packages::{Package, install_advice};
 use super::prerequisites::REPORT_KEY;
 use super::{DoctorInput, Finding, Severity};
 use crate::{
+    analysis::degraded::{DegradedNode, degraded_nodes},
     rpc::{DISK_FULL_MIB, DISK_HANGS_MS, NodeHealthReport, PathState, PathStatus},
     terms::{DateTime, span},
 };
@@ -20,7 +21,8 @@ const CERT_EXPIRY_WARNING_S: i64 = 30 * 86_400;
 
 /// Returns all findings of this module.
 pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
-    let mut found = check_votes(input);
+    let mut found = check_degraded_nodes(input);
+    found.extend(check_votes(input));
     found.extend(check_paths(input));
     let reports: Vec<&NodeHealthReport> = input
         .nodes
@@ -61,6 +63,19 @@ fn check_host_names(reports: &[&NodeHealthReport]) -> Vec<Finding> {
         }
     };
     missing.into_iter().map(finding).collect()
+}
+
+fn check_degraded_nodes(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let finding = |node: DegradedNode| Finding {
+        severity: Severity::Danger,
+        kind: "degraded",
+        what: format!("{} is {}", node.name, node.symptom()),
+        why: node.consequence(),
+        command: node.remedy().into(),
+        object: node.name,
+    };
+    let nodes = degraded_nodes(input.cib, input.facts);
+    nodes.into_iter().map(finding).collect()
 }
 
 fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
@@ -246,8 +261,8 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
             Severity::Danger,
             "disk-full",
             format!("{name} has {free} MiB left on the disk of its data directory"),
-            "When the disk is too full for the Raft log, the daemon exits and the node's \
-             resources are lost.",
+            "When the space reserved for the Raft log is used up, the node can no longer vote or \
+             lead.",
             "df -h /var/lib/systole      (on that node)".into(),
         ));
     }

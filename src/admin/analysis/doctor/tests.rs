@@ -67,6 +67,23 @@ fn report(name: &str) -> NodeHealthReport {
 }
 
 #[test]
+fn reports_degraded_nodes_also_in_the_status() {
+    for (cause, symptom) in [
+        ("disk", "cannot write"),
+        ("unreachable", "do not get through"),
+    ] {
+        let mut root = cib("", "", "").root().clone();
+        let state = root.child_or_new("status").children_mut().last();
+        state.expect("n2").set("degraded", cause);
+        let cib = Cib::new(root);
+        let found = run_doctor(&cib, None, &[]);
+        assert!(has(&found, "degraded", "n2") && !has(&found, "degraded", "n1"));
+        let problems = crate::analysis::problems::find_problems(&cib, &facts_of(&cib), None);
+        assert!(problems[0].what == "node n2" && problems[0].why.contains(symptom));
+    }
+}
+
+#[test]
 fn reports_unsafe_options_and_leftover_constraints() {
     let options = "<nvpair id='f' name='stonith-enabled' value='false'/>\
                    <nvpair id='q' name='no-quorum-policy' value='ignore'/>\

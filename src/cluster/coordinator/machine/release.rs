@@ -143,7 +143,7 @@ impl CoordinatorMachine {
             return minority::isolated_planning_input(&self.cib, self.settings.me);
         }
         if self.evicted.is_empty() {
-            return self.cib.clone();
+            return degraded::with_bans(self.cib.clone());
         }
         let mut root = self.cib.root().clone();
         for (id, resource) in &self.evicted {
@@ -156,7 +156,7 @@ impl CoordinatorMachine {
                 add_stopped_history(&mut root, *id, primitive);
             }
         }
-        Cib::new(root)
+        degraded::with_bans(Cib::new(root))
     }
 }
 

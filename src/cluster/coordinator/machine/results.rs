@@ -28,6 +28,10 @@ impl CoordinatorMachine {
         match change {
             CibChange::Configuration => self.abort(restart("Configuration change"), "", effects),
             CibChange::Tickets => self.abort(restart("Ticket attribute change"), "", effects),
+            CibChange::Reachability { node } => {
+                let name = self.name_of_uuid(&node);
+                self.abort(restart("Node reachability change"), &name, effects);
+            }
             CibChange::Transient { node } => {
                 let name = self.name_of_uuid(&node);
                 self.abort(restart("Transient attribute change"), &name, effects);

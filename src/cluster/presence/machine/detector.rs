@@ -54,6 +54,10 @@ impl Machine {
         }
     }
 
+    pub(super) fn is_excluded(&self, id: NodeId) -> bool {
+        self.leader == Some(self.me) && self.quorum.excluded.contains(&id)
+    }
+
     /// Evaluates all peers while this node is the leader.
     pub(super) fn run_failure_detector(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.leader != Some(self.me) {
@@ -210,6 +214,7 @@ impl Machine {
                 let is_settled = self.loss_ms == 0
                     || detector.reported.get(&id).copied().is_some_and(is_lost)
                     || detector.powered_off.contains(&id)
+                    || self.is_excluded(id)
                     || now > self.lost_at(id, detector).plus(UNREACHABLE_GRACE_MS);
                 Some(if is_settled {
                     0
@@ -264,6 +269,7 @@ impl Machine {
         let heard = last_heard.is_some();
         let lost = last_reported.is_some_and(is_lost)
             || detector.powered_off.contains(&id)
+            || self.is_excluded(id)
             || now > self.lost_at(id, detector);
         if !lost {
             return Some(PeerState::Suspect { heard });

@@ -48,6 +48,8 @@ pub(super) struct QuorumLeaseState {
     pub(super) short_leases: BTreeMap<NodeId, ShortLease>,
     /// A voter configuration that is newer than this node's log.
     pub(super) learned_config: Option<LearnedVoterConfig>,
+    /// Nodes that count as lost despite their heartbeats, while this node leads.
+    pub(super) excluded: BTreeSet<NodeId>,
     /// The failure detector's state; `None` unless this node is the leader.
     pub(super) detector: Option<DetectorState>,
 }
@@ -171,6 +173,7 @@ impl QuorumLeaseState {
             renewals: RefusalTracker::new(Mono(0), RENEWAL_LENGTHS, None),
             short_leases: BTreeMap::new(),
             learned_config: None,
+            excluded: BTreeSet::new(),
             detector: None,
         }
     }

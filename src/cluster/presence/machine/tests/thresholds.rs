@@ -182,6 +182,21 @@ fn a_node_that_other_voters_hear_is_lost_only_after_a_long_time() {
 }
 
 #[test]
+fn excluded_node_is_lost_despite_its_heartbeats_until_it_is_admitted_again() {
+    let mut w = settled();
+    let excluded_at = w.now;
+    w.nodes[0].set_excluded([NodeId(2)].into());
+    w.run(2 * LOSS_MS);
+    let lost = w.declared_lost(1, 2).expect("lost");
+    assert!(lost.since(excluded_at) < 1_000, "{lost:?}");
+    assert!(w.lost(2).expect("its lease ended") < w.expired(1, 2).expect("expired"));
+    assert!(!w.held(2) && w.held(1) && w.held(3));
+    w.nodes[0].set_excluded(BTreeSet::new());
+    w.run(3_000);
+    assert!(w.held(2));
+}
+
+#[test]
 fn a_power_report_shortens_the_wait_only_for_a_suspected_node() {
     let mut w = settled();
     w.step(1, Event::PoweredOff(NodeId(2)));

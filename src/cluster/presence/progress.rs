@@ -1,0 +1,74 @@
+//! The progress reports that heartbeats carry. The state machine does not read them: the leader's
+//! progress monitor does, and names the nodes whose heartbeats must be ignored.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::clock::Mono;
+pub(crate) use crate::progress_wire::Progress;
+use crate::terms::NodeId;
+
+thread_local! {
+    /// The lease thread's board, for the tasks that receive heartbeats.
+    static BOARD: OnceCell<ProgressBoard> = const { OnceCell::new() };
+}
+
+/// Shared between the lease thread and the rest of the daemon.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ProgressBoard(Arc<Mutex<Reports>>);
+
+#[derive(Debug, Default)]
+struct Reports {
+    /// `None` until the first report.
+    own: Option<Progress>,
+    peers: BTreeMap<NodeId, (Mono, Progress)>,
+    excluded: BTreeSet<NodeId>,
+}
+
+impl ProgressBoard {
+    fn reports(&self) -> MutexGuard<'_, Reports> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the report that this node's heartbeats carry.
+    pub(crate) fn set_own(&self, progress: Progress) {
+        self.reports().own = Some(progress);
+    }
+
+    /// Returns a peer's latest report, and when it arrived.
+    pub(crate) fn of_peer(&self, id: NodeId) -> Option<(Mono, Progress)> {
+        self.reports().peers.get(&id).copied()
+    }
+
+    /// Sets the nodes that this leader treats as lost despite their heartbeats.
+    pub(crate) fn set_excluded(&self, nodes: BTreeSet<NodeId>) {
+        self.reports().excluded = nodes;
+    }
+
+    /// A starting daemon has not reached the leader yet.
+    pub(super) fn own(&self) -> Progress {
+        self.reports().own.unwrap_or(Progress {
+            unreached_ms: Some(0),
+            ..Progress::default()
+        })
+    }
+
+    pub(super) fn excluded(&self) -> BTreeSet<NodeId> {
+        self.reports().excluded.clone()
+    }
+
+    /// Makes this board receive the reports that arrive on the current thread.
+    pub(super) fn attach_to_thread(&self) {
+        BOARD.with(|board| drop(board.set(self.clone())));
+    }
+}
+
+/// Records a report from an authenticated peer.
+pub(super) fn record(from: NodeId, progress: Progress) {
+    BOARD.with(|board| {
+        if let Some(board) = board.get() {
+            board.reports().peers.insert(from, (Mono::now(), progress));
+        }
+    });
+}

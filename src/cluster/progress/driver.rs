@@ -1,0 +1,219 @@
+//! Reports this node's progress and, on the leader, drives the [`Monitor`].
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::backlog::Backlog;
+use super::monitor::{Effect, Monitor, Observation, Peer, PeerRecord};
+use crate::cib::config::options;
+use crate::cib::status::node_state::NodeState;
+use crate::cib::{self, Cib};
+use crate::clock::{Mono, wall_s};
+use crate::coordinator;
+use crate::degradation::{self, Degradation};
+use crate::node;
+use crate::presence::{self, Progress};
+use crate::raft::{Level, Member, MemberRole, Raft};
+use crate::terms::{NodeId, Term};
+
+/// Interval between two reports, and between two steps of the monitor.
+const STEP_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval between two tests of a working connection to the leader.
+const TEST_INTERVAL: Duration = Duration::from_secs(5);
+/// Time after which a test has failed.
+const TEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// A peer's report is ignored after this long without a heartbeat.
+const REPORT_LIFETIME_MS: u64 = 3_000;
+
+/// Returns the error of the store's write that is being retried.
+pub fn disk_failure(raft: &Raft) -> Option<String> {
+    raft.disk_failure()
+}
+
+/// Runs for as long as the daemon does.
+pub async fn run(
+    raft: Raft,
+    presence: presence::Handle,
+    timing: presence::Timing,
+    backlog: &'static Backlog,
+) {
+    let driver = Driver {
+        raft,
+        presence,
+        timing,
+        backlog,
+        unreached_since: Mutex::new(Some(Mono::now())),
+    };
+    tokio::join!(driver.report(), driver.test_leader(), driver.lead());
+}
+
+struct Driver {
+    raft: Raft,
+    presence: presence::Handle,
+    timing: presence::Timing,
+    backlog: &'static Backlog,
+    /// `None` if the last test of the connection to the leader has succeeded.
+    unreached_since: Mutex<Option<Mono>>,
+}
+
+impl Driver {
+    async fn report(&self) {
+        loop {
+            let now = Mono::now();
+            let unreached_since = *self.unreached_since.lock().expect("no panic while held");
+            self.presence.progress().set_own(Progress {
+                disk_failed: self.raft.disk_failure().is_some(),
+                disk_stalled_ms: self.raft.store_stalled_ms(),
+                unwritten_ms: self.backlog.oldest_ms(None, now),
+                unreached_ms: unreached_since.map(|at| now.since(at)),
+            });
+            sleep(STEP_INTERVAL).await;
+        }
+    }
+
+    /// Heartbeats and an idle Raft send only small packets, which pass an MTU black hole.
+    async fn test_leader(&self) {
+        let leadership = self.raft.leadership();
+        loop {
+            let (began, leader) = (Mono::now(), leadership.borrow().leader);
+            let is_reached = match leader {
+                Some(leader) if leader == self.raft.node() => true,
+                Some(leader) => {
+                    timeout(TEST_TIMEOUT, self.raft.test_connection(leader)).await == Ok(true)
+                }
+                None => false,
+            };
+            {
+                let mut since = self.unreached_since.lock().expect("no panic while held");
+                *since = since.or(Some(began)).filter(|_| !is_reached);
+            }
+            sleep(if is_reached {
+                TEST_INTERVAL
+            } else {
+                STEP_INTERVAL
+            })
+            .await;
+        }
+    }
+
+    async fn lead(&self) {
+        let mut leadership = self.raft.leadership();
+        loop {
+            let Ok(term) = leadership.wait_for(|it| it.mine).await.map(|it| it.term) else {
+                return;
+            };
+            tokio::select! {
+                _ = leadership.wait_for(|it| it.term != term) => {}
+                () = self.monitor(term) => {}
+            }
+            self.presence.progress().set_excluded(BTreeSet::new());
+        }
+    }
+
+    async fn monitor(&self, term: Term) {
+        let mut monitor = Monitor::default();
+        let mut awaited = (0, Mono::now());
+        loop {
+            let (now, state) = (Mono::now(), self.raft.local());
+            if state.index >= awaited.0 {
+                awaited = (self.raft.last_log_index(), now);
+            }
+            let others = state
+                .members
+                .values()
+                .filter(|it| it.id != self.raft.node());
+            let input = Observation {
+                loss_timeout_ms: node::loss_timeout_ms(&state.cib, &self.timing),
+                commit_wait_ms: now.since(awaited.1),
+                peers: others.map(|it| self.observe(now, &state.cib, it)).collect(),
+            };
+            let is_active =
+                self.raft.leadership().borrow().mine && state.level() >= Level::OWNERSHIP;
+            let name = |id: &NodeId| state.members[id].name.to_string();
+            let before = monitor.excluded().clone();
+            let effects = if is_active {
+                monitor.step(now, &input)
+            } else {
+                Vec::new()
+            };
+            for node in monitor.excluded().difference(&before).map(name) {
+                tracing::warn!(%node, "{node} counts as lost until commands and results get through");
+            }
+            self.presence
+                .progress()
+                .set_excluded(monitor.excluded().clone());
+            for effect in effects {
+                match effect {
+                    Effect::Record(id, cause) => self.record(term, id, &name(&id), cause).await,
+                    Effect::HandOver(id) => self.hand_over(id, &name(&id)).await,
+                }
+            }
+            sleep(STEP_INTERVAL).await;
+        }
+    }
+
+    fn observe(&self, now: Mono, cib: &Cib, member: &Member) -> Peer {
+        let id = member.id;
+        let report = self.presence.progress().of_peer(id);
+        let state = coordinator::state_of(cib, id).filter(|_| member.role.runs_resources());
+        let record = state.map(|state| PeerRecord {
+            is_online: NodeState::read(state).is_active(),
+            is_recoverable: !crate::terms::text::is_true(options::value(cib, "maintenance-mode"))
+                && (node::devices::fencing_enabled(cib) || state.get("lets-go") != Some("false")),
+            cause: Degradation::read(state),
+            is_second_opinion: degradation::recorded_by(state) != Some(self.raft.node()),
+        });
+        Peer {
+            id,
+            votes: member.role.votes(),
+            may_lead: member.role == MemberRole::Voter,
+            record,
+            progress: (report.filter(|(at, _)| now.since(*at) < REPORT_LIFETIME_MS)).map(|it| it.1),
+            unacknowledged_ms: self.raft.last_ack(id).map_or(u64::MAX, |at| now.since(at)),
+            undelivered_ms: self.backlog.oldest_ms(Some(id), now),
+        }
+    }
+
+    async fn record(&self, term: Term, id: NodeId, node: &str, cause: Option<Degradation>) {
+        let me = self.raft.node();
+        let origin = cib::Origin {
+            node: (self.raft.local().members.get(&me))
+                .map_or(String::new(), |it| it.name.to_string()),
+            client: node::convert::COORDINATOR_CLIENT.into(),
+            ..cib::Origin::default()
+        };
+        let command = degradation::record_command(id, cause, me)
+            .from(origin)
+            .at(wall_s());
+        // A failed write is repeated by the next step.
+        let written = self.raft.propose_in(term, command).await;
+        if !written.is_ok_and(|it| it.outcome.message().is_none()) {
+            return;
+        }
+        match cause {
+            Some(Degradation::Disk) => {
+                tracing::warn!(%node, "{node} is degraded: it cannot write to its disk");
+            }
+            Some(Degradation::Unreachable) => tracing::warn!(
+                %node,
+                "{node} is degraded: it sends heartbeats, but commands or results do not get \
+                 through; check the MTU and the firewall"
+            ),
+            None => tracing::info!(%node, "{node} is no longer degraded"),
+        }
+    }
+
+    async fn hand_over(&self, id: NodeId, node: &str) {
+        tracing::warn!(
+            %node,
+            "commands or results do not get through; handing leadership over to {node}, in case \
+             the fault is this node's"
+        );
+        if let Err(e) = self.raft.step_down(Some(id)).await {
+            tracing::warn!(error = %e, "failed to hand over leadership: {e}");
+        }
+    }
+}

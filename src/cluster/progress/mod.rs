@@ -1,0 +1,17 @@
+//! Finds nodes that send heartbeats but make no progress, and ends a recovery's wait for them.
+//!
+//! Inputs: the progress that each node reports with its heartbeats, Raft's acknowledgements, and
+//! the age of undelivered commands.
+//!
+//! Outputs: the record of degraded nodes (`degradation`), leadership transfers, and the nodes that
+//! the failure detector must treat as lost.
+//!
+//! Side effects: none in `monitor`; `driver` writes through Raft and tests the connection to the
+//! leader.
+
+mod backlog;
+mod driver;
+mod monitor;
+
+pub use backlog::{Backlog, BacklogEntry};
+pub use driver::{disk_failure, run};
