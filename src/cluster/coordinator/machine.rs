@@ -36,6 +36,7 @@ mod membership;
 mod moves;
 mod ownership_check;
 mod release;
+mod renamed;
 mod results;
 mod shutdown;
 mod startup;

@@ -51,8 +51,17 @@ impl<'a> OwnershipCheck<'a> {
         let others: Vec<OwnershipEntry<'a>> = ownership::owners(cib).filter(competes).collect();
         match limit.is_some_and(|limit| others.len() >= limit) {
             true => others,
+            false if action.task == Verb::Start => self.predecessors(cib, action),
             false => Vec::new(),
         }
+    }
+
+    /// Returns the entries of unresponsive nodes that may stand for this resource's former id.
+    fn predecessors(&self, cib: &'a Cib, start: &Action) -> Vec<OwnershipEntry<'a>> {
+        let peers = self.peers.iter();
+        let unresponsive = peers.filter(|(_, it)| !matches!(it, PeerLiveness::Alive { .. }));
+        let entries = unresponsive.flat_map(|(id, _)| renamed::predecessors(cib, *id, start));
+        entries.filter(|it| self.applies(cib, *it)).collect()
     }
 
     fn applies(&self, cib: &Cib, owner: OwnershipEntry<'_>) -> bool {

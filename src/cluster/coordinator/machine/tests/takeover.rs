@@ -70,6 +70,53 @@ fn a_start_waits_for_the_stop_budget_of_a_lost_node() {
 }
 
 #[test]
+fn renamed_resource_waits_for_the_entry_of_its_former_id() {
+    let record = |w: &mut World, node: &str, rsc: &str, agent: &str| {
+        let op = Element::new("lrm_rsc_op")
+            .with("id", "op")
+            .with("operation", "start");
+        let history = Element::new("lrm_resource")
+            .with("id", rsc)
+            .with("type", agent);
+        let all = Element::new("lrm_resources").with_child(history.with_child(op));
+        let lrm = Element::new("lrm").with("id", node).with_child(all);
+        let state = Element::new("node_state").with("id", node).with_child(lrm);
+        w.write(&Command::modify("status", state));
+    };
+    for (case, is_blocked) in [
+        ("history erased", true),
+        ("same agent", true),
+        ("other agent", false),
+        ("still configured", false),
+        ("probed on h2", false),
+        ("has run", false),
+    ] {
+        let mut w = owned("false", STOPS);
+        match case {
+            "same agent" => record(&mut w, "2", "vip", "IPaddr2"),
+            "other agent" => record(&mut w, "2", "vip", "Dummy"),
+            "still configured" => {
+                let primitive = Element::new("primitive").with("id", "vip");
+                w.write(&Command::modify("resources", primitive).or_create());
+            }
+            "probed on h2" => record(&mut w, "2", "new", "IPaddr2"),
+            "has run" => record(&mut w, "1", "new", "IPaddr2"),
+            _ => {}
+        }
+        w.settle();
+        let mut start = run(1, "start", 3, &[]);
+        let mut rsc = RscRef::clone(start.action.rsc.as_ref().expect("it has a resource"));
+        rsc.id = "new".into();
+        start.action.rsc = Some(rsc.into());
+        w.step(Event::Peer(H2, PeerLiveness::Expired));
+        w.plan(vec![start]);
+        assert_eq!(w.commands.is_empty(), is_blocked, "{case}");
+        w.lapsed(7_400, Some(2_200));
+        assert_eq!(w.commands.len(), 1, "{case}");
+    }
+}
+
+#[test]
 fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
     let kept = ExpiryCommitment {
         on_loss: LeaseExpiryAction::Keep,
