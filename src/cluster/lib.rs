@@ -11,6 +11,8 @@ pub mod wire;
 
 pub mod sbd;
 
+mod link;
+
 pub mod raft;
 
 mod op_digest;

@@ -28,6 +28,7 @@ const ORDER: [&str; 36] = [
     "vrrp",
     "in_process",
     "agents",
+    "link",
     "raft",
     "op_digest",
     "degradation",

@@ -10,19 +10,18 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::TlsAcceptor;
 
 use super::codec::{LeaseRequest, LeaseResponse, read_frame, write_frame};
 use super::datagrams::{self, Client, SessionGuard, SessionSecret};
 use super::driver::Tls;
 use super::types::Event;
+use crate::link::{self, LATE_REPLY_TIMEOUT};
 use crate::process::describe_bind_error;
 use crate::terms::NodeId;
 
 /// Retry interval for listening on an unavailable address.
 const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// TCP user timeout, so that a dead host does not hold a connection for minutes of retransmissions.
-const LINK_USER_TIMEOUT: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// Open incoming connections, by node.
@@ -162,11 +161,12 @@ async fn serve(
     tls: Tls,
     events: mpsc::Sender<Event>,
 ) -> Result<(), std::io::Error> {
-    configure_socket(&stream)?;
+    link::configure_socket(&stream, LATE_REPLY_TIMEOUT)?;
+    retransmit_without_backoff(&stream);
     let handshake = TlsAcceptor::from((tls.server)()).accept(stream);
-    let stream = tokio::time::timeout(Duration::from_secs(2), handshake)
+    let stream = tokio::time::timeout(LATE_REPLY_TIMEOUT, handshake)
         .await
-        .map_err(|_| std::io::Error::other("TLS handshake timed out after 2 s"))??;
+        .map_err(|_| std::io::Error::other("TLS handshake timed out"))??;
     let certificate = stream.get_ref().1.peer_certificates();
     let certificate = certificate.and_then(|chain| chain.first()).cloned();
     let certificate =
@@ -235,12 +235,13 @@ pub(super) struct Link {
     pub(super) datagrams: Client,
 }
 
-/// Maintains a connection to one address of a node while there are heartbeats to send.
+/// Maintains a connection to one address of a node while there are heartbeats to send. It is
+/// replaced when a write blocks for `io_timeout` or is unacknowledged for `unacked_timeout`.
 pub(super) fn spawn_link(
     to: NodeId,
     address: SocketAddr,
     tls: Tls,
-    io_timeout: Duration,
+    (io_timeout, unacked_timeout): (Duration, Duration),
     events: mpsc::Sender<Event>,
 ) -> Link {
     let (request_sender, mut requests) = mpsc::channel::<LeaseRequest>(2);
@@ -251,10 +252,21 @@ pub(super) fn spawn_link(
     let datagrams = link.datagrams.clone();
     tokio::task::spawn_local(async move {
         while let Some(mut request) = requests.recv().await {
-            let connected = tokio::time::timeout(io_timeout, connect(address, &tls)).await;
+            let (name, config) = (tls.server_name.clone(), (tls.client)());
+            let connecting = link::connect_tls(address, name, config, unacked_timeout);
+            let mut connecting = std::pin::pin!(connecting);
+            let connected = loop {
+                tokio::select! {
+                    connected = &mut connecting => break connected,
+                    newer = requests.recv() => match newer {
+                        Some(newer) => request = newer,
+                        None => return,
+                    },
+                }
+            };
             let stream = match connected {
-                Ok(Ok(stream)) => stream,
-                Ok(Err(e)) => {
+                Ok(stream) => stream,
+                Err(e) => {
                     tracing::debug!(
                         peer = %to,
                         error = %e,
@@ -262,8 +274,8 @@ pub(super) fn spawn_link(
                     );
                     continue;
                 }
-                Err(_) => continue,
             };
+            retransmit_without_backoff(stream.get_ref().0);
             if let Some(secret) = SessionSecret::export(stream.get_ref().1)
                 && let Err(e) = datagrams
                     .connect(&secret, (to, address), events.clone())
@@ -316,21 +328,6 @@ fn is_closed_by_peer(e: &std::io::Error) -> bool {
     matches!(e.kind(), UnexpectedEof | ConnectionReset)
 }
 
-async fn connect(
-    address: SocketAddr,
-    tls: &Tls,
-) -> std::io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
-    let stream = TcpStream::connect(address).await?;
-    configure_socket(&stream)?;
-    TlsConnector::from((tls.client)())
-        .connect(tls.server_name.clone(), stream)
-        .await
-}
-
-fn configure_socket(stream: &TcpStream) -> std::io::Result<()> {
-    stream.set_nodelay(true)?;
-    let socket = socket2::SockRef::from(stream);
-    // Retransmit at a constant short interval instead of backing off.
-    let _ = socket.set_tcp_thin_linear_timeouts(true);
-    socket.set_tcp_user_timeout(Some(LINK_USER_TIMEOUT))
+fn retransmit_without_backoff(stream: &TcpStream) {
+    let _ = socket2::SockRef::from(stream).set_tcp_thin_linear_timeouts(true);
 }

@@ -31,8 +31,9 @@ use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{LeaseExpiryPolicy, NodeId, Term};
 
-/// Number of requests and grants remembered: enough for the longest round trip within a lease.
-const MAX_TRACKED_HEARTBEATS: usize = 64;
+/// Number of requests and grants remembered: enough for the longest round trip at the shortest
+/// heartbeat interval.
+const MAX_TRACKED_HEARTBEATS: usize = 256;
 
 /// A node sends at least this many heartbeats within its short lease.
 const HEARTBEATS_PER_SHORT_LEASE: u64 = 5;

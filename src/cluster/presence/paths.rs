@@ -12,6 +12,7 @@ use super::links;
 use super::timing::Timing;
 use super::types::Event;
 use crate::clock::Mono;
+use crate::link::LATE_REPLY_TIMEOUT;
 use crate::terms::NodeId;
 
 /// A lane is one of two connections to the same address. Under packet loss, TCP backs off its
@@ -21,6 +22,17 @@ use crate::terms::NodeId;
 enum Lane {
     First,
     Second,
+}
+
+impl Lane {
+    /// Returns the TCP user timeout. The first lane is soon replaced after an interruption, instead
+    /// of waiting for a retransmission. The second survives if the link has only become slow.
+    fn unacked_timeout(self) -> Duration {
+        match self {
+            Self::First => Duration::from_secs(1),
+            Self::Second => LATE_REPLY_TIMEOUT,
+        }
+    }
 }
 
 /// Selects the lanes for the next heartbeat: both if the previous one is unanswered.
@@ -105,7 +117,8 @@ impl HeartbeatPaths {
                 let link = self.links.entry((to, *address, generation, *lane));
                 let link = link.or_insert_with(|| {
                     let (tls, events) = (self.tls.clone(), self.events.clone());
-                    links::spawn_link(to, *address, tls, self.io_timeout, events)
+                    let timeouts = (self.io_timeout, lane.unacked_timeout());
+                    links::spawn_link(to, *address, tls, timeouts, events)
                 });
                 if is_unanswered {
                     link.datagrams.send(request);

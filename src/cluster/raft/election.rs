@@ -11,6 +11,7 @@ use std::cmp::Reverse;
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
+use super::campaign::CampaignPhase;
 use super::types::Timing;
 
 /// Number of elections before backoff starts: enough for a failed leader and its successor.
@@ -43,6 +44,8 @@ pub(crate) struct ElectionInput {
     pub(crate) resigned_until: Mono,
     /// Whether the takeover of addresses may be waiting for a new leader (`address-lease`).
     pub(crate) is_urgent: bool,
+    /// The state of this node's latest election.
+    pub(super) campaign: CampaignPhase,
 }
 
 /// The next action of the election timers.
@@ -68,6 +71,11 @@ pub(crate) struct ElectionTimers {
     attempts: u64,
     seed: u64,
     next_heartbeat: Mono,
+    /// When a candidate next repeats its pre-vote.
+    next_repeat: Mono,
+    /// How long this node's latest election took. The jitter before the next one grows with it, so
+    /// that candidates on a slow link do not split the vote again.
+    campaign_ms: u64,
     /// Number of terms that this node started recently, and when that number last changed.
     recent_campaigns: (u64, Mono),
 }
@@ -80,6 +88,8 @@ impl ElectionTimers {
             attempts: 0,
             seed,
             next_heartbeat: Mono::default(),
+            next_repeat: Mono::default(),
+            campaign_ms: 0,
             recent_campaigns: (0, Mono::default()),
         }
     }
@@ -105,7 +115,7 @@ impl ElectionTimers {
     /// Returns the next action at `now`.
     pub(crate) fn step(&mut self, now: Mono, input: ElectionInput) -> ElectionAction {
         if input.leading {
-            (self.last_attempt, self.attempts) = (None, 0);
+            (self.last_attempt, self.attempts, self.campaign_ms) = (None, 0, 0);
             if now < input.resigned_until {
                 return ElectionAction::Wait(input.resigned_until);
             }
@@ -121,11 +131,20 @@ impl ElectionTimers {
         if now < input.resigned_until {
             return ElectionAction::Wait(input.resigned_until);
         }
+        if input.campaign != CampaignPhase::Over {
+            self.campaign_ms = now.since(self.recent_campaigns.1);
+            self.last_attempt = Some(now);
+            if input.campaign == CampaignPhase::SavingVote || now < self.next_repeat {
+                return ElectionAction::Wait(now.plus(self.timing.stagger_ms));
+            }
+            self.next_repeat = now.plus(self.timing.heartbeat_ms);
+            return ElectionAction::PreVote;
+        }
         if self
             .last_attempt
             .is_some_and(|last_attempt| last_attempt < input.last_contact)
         {
-            (self.last_attempt, self.attempts) = (None, 0);
+            (self.last_attempt, self.attempts, self.campaign_ms) = (None, 0, 0);
         }
         let backoff = self.backoff_factor(now);
         let election_ms = match input.is_urgent {
@@ -156,16 +175,17 @@ impl ElectionTimers {
         }
     }
 
-    /// Returns the jitter for this node and attempt, less than three stagger intervals.
+    /// Returns the jitter for this node and attempt: less than three stagger intervals, or than
+    /// the latest election took.
     fn jitter_ms(&self) -> u64 {
         let mixed = (self.seed ^ self.attempts.wrapping_mul(0x9E37_79B9_7F4A_7C15))
             .wrapping_mul(0xD134_2543_DE82_EF95);
-        (mixed >> 33) % (3 * self.timing.stagger_ms).max(1)
+        (mixed >> 33) % (3 * self.timing.stagger_ms).max(self.campaign_ms).max(1)
     }
 }
 
 /// Returns whether to grant a pre-vote. This node grants it only if it has not heard from a leader
-/// recently, and has not recently granted a pre-vote to another node or to itself. The second
+/// recently, is no candidate, and has not recently granted a pre-vote to another node. The last
 /// condition matters when two voters time out in quick succession. Without it, the later voter
 /// would depose the earlier one, which has just become leader.
 pub(crate) fn should_grant_pre_vote(
@@ -183,7 +203,8 @@ pub(crate) fn should_grant_pre_vote(
     } else {
         fresh(input.last_contact)
     };
-    !has_leader && !last_grant.is_some_and(fresh) && candidate_log >= own_log
+    let is_candidate = input.campaign != CampaignPhase::Over;
+    !has_leader && !is_candidate && !last_grant.is_some_and(fresh) && candidate_log >= own_log
 }
 
 /// Returns whether a candidate may get this node's pre-vote although another candidate has just got
@@ -211,6 +232,7 @@ mod tests {
         last_contact: Mono(1000),
         resigned_until: Mono(0),
         is_urgent: false,
+        campaign: CampaignPhase::Over,
     };
 
     #[test]

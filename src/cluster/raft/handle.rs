@@ -8,11 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use openraft::raft::AppendEntriesResponse;
 use openraft::{EmptyNode, SnapshotPolicy};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
+use super::acks::Acks;
 use super::batcher::{self, QueuedWrite, SubmitResult};
 use super::codec::RecordEncoding;
 use super::instance::InstanceSlot;
@@ -20,7 +22,8 @@ use super::level_upgrade::{self, ReportedLevels};
 use super::log::Log;
 use super::machine::Machine;
 use super::network::{
-    Acks, ConnectionFactory, Message, Reply, check_contiguous, decode, encode, send_request,
+    ConnectionFactory, Message, Reply, check_contiguous, decode, encode, is_keepalive,
+    repeat_until_answered, send_request,
 };
 use super::state::State;
 use super::store::{Contents, Identity, Store};
@@ -41,8 +44,10 @@ const MAX_WRITE_BYTES: usize = 32 << 20;
 const FORWARD_OVERHEAD_BYTES: usize = 1 << 10;
 /// Capacity of the queue of writes for the leader's next entry. Writers block when it is full.
 const WRITE_QUEUE_CAPACITY: usize = 1024;
-/// Timeout of one attempt to reach the leader, before retrying with the same or a new leader.
-const LEADER_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time without a response after which a request to the leader is repeated.
+const LEADER_RESEND_DELAY: Duration = Duration::from_secs(2);
+/// Upper limit of that time on a slow cluster.
+const MAX_RESEND_DELAY_MS: u64 = 10_000;
 /// Lowest assumed network throughput; extends the timeout for large writes.
 const MIN_BYTES_PER_MS: u64 = 1000;
 /// How long a leader waits for another node to take over during a leadership transfer. If none
@@ -104,6 +109,8 @@ pub(super) struct Inner {
     /// The node to which this node last granted a vote or pre-vote (possibly itself), and when.
     pub(super) last_vote_grant: Mutex<Option<(NodeId, Mono)>>,
     pub(super) acks: Acks,
+    /// How long the last write that this node forwarded to the leader took.
+    forward_ms: AtomicU64,
     /// During a leadership transfer, the [`Mono`] time until which this node neither leads nor
     /// campaigns.
     pub(super) resigned_until: AtomicU64,
@@ -149,12 +156,8 @@ impl Raft {
         let (two_node, effect_queue) = TwoNode::new(stored_proof, client);
         let ungated_transport = transport;
         let transport: Arc<dyn Transport> = Arc::new(two_node.gated_transport(&ungated_transport));
-        let connections = ConnectionFactory {
-            transport: Arc::clone(&transport),
-            acks: Acks::default(),
-            log: log.clone(),
-            max_disk_stall_ms: config.timing.lease_ms,
-        };
+        let connections =
+            ConnectionFactory::new(Arc::clone(&transport), log.clone(), config.timing);
         let acks = connections.acks.clone();
         let core = RaftInstance::new(
             me,
@@ -192,6 +195,7 @@ impl Raft {
             leader_contact_ms: AtomicU64::new(Mono::now().0),
             last_vote_grant: Mutex::new(None),
             acks,
+            forward_ms: AtomicU64::new(0),
             resigned_until: AtomicU64::new(0),
             stop: watch::Sender::new(false),
             reported_levels: ReportedLevels::default(),
@@ -283,8 +287,6 @@ impl Raft {
         if bytes > MAX_WRITE_BYTES {
             return Err(Error::TooLarge(bytes, MAX_WRITE_BYTES));
         }
-        let attempt_timeout =
-            LEADER_ATTEMPT_TIMEOUT + Duration::from_millis(bytes as u64 / MIN_BYTES_PER_MS);
         let mut leadership = inner.leadership.subscribe();
         let mut maybe_applied = false;
         let mut hint = None;
@@ -293,20 +295,20 @@ impl Raft {
             let attempt = async {
                 match leader {
                     Some(leader) if leader == inner.me => inner.submit(write.clone(), bytes).await,
-                    Some(leader) => inner.forward(leader, &write, &mut maybe_applied).await,
+                    Some(leader) => {
+                        inner
+                            .forward(leader, (&write, bytes), &mut maybe_applied)
+                            .await
+                    }
                     None => std::future::pending().await,
                 }
             };
             // A leader change ends the attempt, since the old leader may never respond. A write in
             // this node's own log is not resubmitted while this node is the leader.
             leadership.borrow_and_update();
-            let end = match leader {
-                Some(leader) if leader == inner.me => deadline,
-                _ => deadline.min(Instant::now() + attempt_timeout),
-            };
             let result = tokio::select! {
                 biased;
-                result = timeout_at(end, attempt) => result.ok(),
+                result = timeout_at(deadline, attempt) => result.ok(),
                 () = wait_for_new_leader(&mut leadership, leader) => None,
             };
             match result {
@@ -352,9 +354,9 @@ impl Raft {
                     Some(leader) => {
                         let (transport, encoding) =
                             (inner.transport.as_ref(), inner.log.encoding());
-                        match send_request(transport, encoding, leader, &Message::Barrier, &[])
-                            .await
-                        {
+                        let send =
+                            || send_request(transport, encoding, leader, &Message::Barrier, &[]);
+                        match repeat_until_answered(LEADER_RESEND_DELAY, send).await {
                             Ok(Reply::Barrier(index)) => Some(index),
                             _ => None,
                         }
@@ -365,9 +367,7 @@ impl Raft {
             leadership.borrow_and_update();
             let index = tokio::select! {
                 biased;
-                result = timeout_at(deadline.min(Instant::now() + LEADER_ATTEMPT_TIMEOUT), attempt) => {
-                    result.ok().flatten()
-                }
+                result = timeout_at(deadline, attempt) => result.ok().flatten(),
                 () = wait_for_new_leader(&mut leadership, leader) => None,
             };
             if let Some(index) = index {
@@ -549,10 +549,9 @@ pub(super) fn openraft_config(config: &Config) -> Result<openraft::Config, Error
     let timing = config.timing;
     let core = openraft::Config {
         cluster_name: config.cluster_name.clone(),
-        // Heartbeats and elections are driven by `election.rs`, but openraft still uses two of
-        // these settings. `heartbeat_interval` is the timeout of one message to a follower.
-        // `election_timeout_max` is the leader lease, during which a voter rejects other
-        // candidates.
+        // Heartbeats and elections are driven by `election.rs`, and `runtime.rs` ignores the
+        // timeouts that openraft derives from these settings. `election_timeout_max` is the leader
+        // lease, during which a voter rejects other candidates.
         heartbeat_interval: timing.lease_ms.saturating_sub(50).max(50),
         election_timeout_min: timing.lease_ms.saturating_sub(1),
         election_timeout_max: timing.lease_ms,
@@ -641,20 +640,33 @@ impl Inner {
     async fn forward(
         &self,
         to: NodeId,
-        write: &ClientWrite,
+        (write, bytes): (&ClientWrite, usize),
         maybe_applied: &mut bool,
     ) -> SubmitResult {
         let message = Message::Write(write.clone());
-        match send_request(
-            self.transport.as_ref(),
-            self.log.encoding(),
-            to,
-            &message,
-            &[],
-        )
-        .await
-        {
-            Ok(Reply::Written(response)) => SubmitResult::Applied(response),
+        // Each copy costs a log entry, so none is sent while a slow cluster is probably at work.
+        let usual_ms = 2 * self.forward_ms.load(Ordering::Relaxed);
+        let delay = LEADER_RESEND_DELAY
+            .max(Duration::from_millis(usual_ms.min(MAX_RESEND_DELAY_MS)))
+            + Duration::from_millis(bytes as u64 / MIN_BYTES_PER_MS);
+        let (began, mut is_copy) = (Mono::now(), false);
+        let send = || {
+            *maybe_applied |= std::mem::replace(&mut is_copy, true);
+            send_request(
+                self.transport.as_ref(),
+                self.log.encoding(),
+                to,
+                &message,
+                &[],
+            )
+        };
+        let reply = repeat_until_answered(delay, send).await;
+        match reply {
+            Ok(Reply::Written(response)) => {
+                self.forward_ms
+                    .store(Mono::now().since(began), Ordering::Relaxed);
+                SubmitResult::Applied(response)
+            }
             Ok(Reply::NotLeader(hint)) => SubmitResult::NotLeader(hint),
             Ok(_) => SubmitResult::Lost,
             Err(TransportError::Unreachable { .. }) => SubmitResult::NotLeader(None),
@@ -713,8 +725,18 @@ impl Inner {
                     return Reply::Refused(why);
                 }
                 let current = rpc.vote.leader_id.term;
+                // openraft handles nothing while it waits for the disk, so the contact counts from
+                // the arrival, and keepalives bypass it.
+                let highest = || self.log.highest_term().load(Ordering::SeqCst);
+                if current >= highest() {
+                    self.record_leader_contact();
+                }
+                let is_running = || self.core().metrics().borrow().running_state.is_ok();
+                if current == highest() && is_keepalive(&rpc) && is_running() {
+                    return Reply::Append(Ok(AppendEntriesResponse::Success));
+                }
                 let reply = self.core().append_entries(rpc).await;
-                if reply.is_ok() && current >= self.term() {
+                if reply.is_ok() && current >= highest() {
                     self.record_leader_contact();
                 }
                 Reply::Append(reply)
@@ -724,6 +746,7 @@ impl Inner {
                 let reply = self.core().vote(rpc).await;
                 if matches!(&reply, Ok(response) if response.vote_granted) {
                     self.record_pre_vote_grant(from);
+                    self.connections.candidacy.supersede();
                 }
                 Reply::Vote(reply)
             }
@@ -783,8 +806,7 @@ impl Inner {
                 None => Reply::NotLeader(self.leader().filter(|id| *id != self.me)),
             },
             Message::TransferLeadership => {
-                let inner = Arc::clone(self);
-                tokio::spawn(async move { inner.accept_leadership_transfer().await });
+                tokio::spawn(Arc::clone(self).accept_leadership_transfer());
                 Reply::TransferAccepted
             }
         }

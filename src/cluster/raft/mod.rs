@@ -5,8 +5,10 @@
 //! `Transport`.
 //! Side effects: the data directory (redb, fsync), the clock; the network only through `Transport`.
 
+mod acks;
 mod addresses;
 mod batcher;
+mod campaign;
 mod changed_objects;
 mod cluster_level;
 mod codec;
@@ -36,6 +38,7 @@ mod offline;
 mod ownership;
 mod records;
 mod replica;
+mod runtime;
 #[cfg(any(debug_assertions, feature = "simulation"))]
 #[doc(hidden)]
 pub mod simulated;

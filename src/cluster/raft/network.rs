@@ -3,11 +3,13 @@
 //! protobuf message. A node that does not support protobuf replies with an error. The serde names
 //! of the message types are part of the JSON format.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use openraft::error::{
     Fatal, NetworkError, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError,
     Unreachable,
@@ -20,30 +22,30 @@ use openraft::raft::{
 use openraft::storage::Snapshot;
 use openraft::{AnyError, EmptyNode, OptionalSend};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep_until, timeout};
 
+use super::acks::{Acked, Acks};
+use super::campaign::{Candidacy, VoteStatus};
 use super::codec::{self, Protobuf, RecordEncoding};
 use super::log::Log;
 use super::two_node::Hello;
 use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote};
-use super::types::{ClientWrite, Level, Transport, TransportError, WriteResponse};
+use super::types::{ClientWrite, Level, Timing, Transport, TransportError, WriteResponse};
 use crate::clock::Mono;
+use crate::link::LATE_REPLY_TIMEOUT;
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
 /// Backoff before retrying an unreachable node.
 const UNREACHABLE_BACKOFF_MS: u64 = 100;
 
-/// A message of at least this size is not cancelled when openraft's timeout (one lease period)
-/// expires. Otherwise a slow transfer would never complete and would block all later entries.
+/// A message of at least this size is not resent while it is in flight: the copy would only slow
+/// it down.
 const LARGE_MESSAGE_BYTES: usize = 128 << 10;
 
 /// Delay before resending a rejected snapshot. For example, a node rejects a snapshot that it
 /// cannot read until it is upgraded.
 const REJECTED_SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
-
-/// Heartbeat interval while a large message is in flight.
-const LARGE_APPEND_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A request from one Raft node to another.
 #[derive(Serialize, Deserialize)]
@@ -178,94 +180,53 @@ async fn send_encoded(
     }
 }
 
-/// The last acknowledgement from each node to this leader: its term and the time the request was
-/// sent.
-#[derive(Clone, Default)]
-pub(crate) struct Acks {
-    nodes: Arc<Mutex<BTreeMap<NodeId, (u64, Mono)>>>,
-}
-
-impl Acks {
-    fn record(&self, node: NodeId, term: u64, sent_at: Mono) {
-        let mut nodes = self.nodes.lock().expect("no panic while held");
-        nodes.insert(node, (term, sent_at));
-    }
-
-    /// Returns the send time of the last request that this node acknowledged.
-    pub(crate) fn last_ack(&self, node: NodeId) -> Option<Mono> {
-        let nodes = self.nodes.lock().expect("no panic while held");
-        nodes.get(&node).map(|(_, sent_at)| *sent_at)
-    }
-
-    /// Returns the latest time at which a majority of these voters acknowledged `me` in this term.
-    pub(crate) fn majority_ack_time(
-        &self,
-        me: NodeId,
-        term: u64,
-        joint: &[BTreeSet<NodeId>],
-        now: Mono,
-    ) -> Option<Mono> {
-        let nodes = self.nodes.lock().expect("no panic while held");
-        let sent_at = |id: &NodeId| match nodes.get(id) {
-            _ if *id == me => Some(now),
-            Some((ack_term, sent_at)) if *ack_term == term => Some(*sent_at),
-            _ => None,
-        };
-        let ack_time = joint.iter().map(|voters| {
-            let mut times: Vec<Option<Mono>> = voters.iter().map(sent_at).collect();
-            times.sort_unstable_by(|a, b| b.cmp(a));
-            times.get(voters.len() / 2).copied().flatten()
-        });
-        ack_time.min().flatten()
+/// Runs an idempotent request, and repeats it after `delay` and then at doubling intervals. The
+/// earlier attempts stay in flight, and the first result is returned.
+pub(super) async fn repeat_until_answered<F: Future>(
+    mut delay: Duration,
+    mut attempt: impl FnMut() -> F,
+) -> F::Output {
+    let mut attempts = FuturesUnordered::new();
+    loop {
+        attempts.push(attempt());
+        if let Ok(Some(result)) = timeout(delay, attempts.next()).await {
+            return result;
+        }
+        delay *= 2;
     }
 }
 
-/// A large append request in flight.
-struct LargeAppend {
-    vote: Vote,
-    prev_log_id: Option<LogId>,
-    last: Option<LogId>,
-    sent_at: Mono,
-    task: JoinHandle<Result<Reply, TransportError>>,
-}
-
-impl Drop for LargeAppend {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-impl LargeAppend {
-    /// Returns whether `rpc` contains all the entries in flight, and possibly more.
-    fn is_part_of(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> bool {
-        self.vote == rpc.vote
-            && self.prev_log_id == rpc.prev_log_id
-            && rpc
-                .entries
-                .iter()
-                .any(|entry| Some(entry.log_id) == self.last)
-    }
+/// Returns whether a request is a keepalive, which only shows that its sender still leads.
+pub(super) fn is_keepalive(rpc: &AppendEntriesRequest<TypeConfig>) -> bool {
+    rpc.prev_log_id.is_none() && rpc.entries.is_empty() && rpc.leader_commit.is_none()
 }
 
 /// Factory for the connection to each node.
 #[derive(Clone)]
 pub(crate) struct ConnectionFactory {
-    pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) acks: Acks,
-    pub(crate) log: Log,
-    /// Duration of a disk stall after which a leader stops sending, in milliseconds.
-    pub(crate) max_disk_stall_ms: u64,
+    transport: Arc<dyn Transport>,
+    pub(super) acks: Acks,
+    pub(super) candidacy: Candidacy,
+    log: Log,
+    timing: Timing,
+}
+
+impl ConnectionFactory {
+    pub(crate) fn new(transport: Arc<dyn Transport>, log: Log, timing: Timing) -> Self {
+        Self {
+            transport,
+            acks: Acks::default(),
+            candidacy: Candidacy::default(),
+            log,
+            timing,
+        }
+    }
 }
 
 /// The connection to one node.
 pub(crate) struct PeerConnection {
     to: NodeId,
-    transport: Arc<dyn Transport>,
-    acks: Acks,
-    log: Log,
-    max_disk_stall_ms: u64,
-    /// The large request in flight. It stays in flight when openraft times out and retries.
-    large: Option<LargeAppend>,
+    shared: ConnectionFactory,
     /// The latest entry that the follower has acknowledged.
     matched: Option<LogId>,
 }
@@ -274,14 +235,9 @@ impl RaftNetworkFactory<TypeConfig> for ConnectionFactory {
     type Network = PeerConnection;
 
     async fn new_client(&mut self, to: NodeId, _: &EmptyNode) -> PeerConnection {
-        let transport = Arc::clone(&self.transport);
         PeerConnection {
             to,
-            transport,
-            acks: self.acks.clone(),
-            log: self.log.clone(),
-            max_disk_stall_ms: self.max_disk_stall_ms,
-            large: None,
+            shared: self.clone(),
             matched: None,
         }
     }
@@ -290,54 +246,75 @@ impl RaftNetworkFactory<TypeConfig> for ConnectionFactory {
 type RpcError<E = openraft::error::Infallible> = RPCError<NodeId, EmptyNode, RaftError<NodeId, E>>;
 
 impl PeerConnection {
-    async fn request(&self, message: &Message, raw: &[u8]) -> Result<Reply, TransportError> {
-        let encoding = self.log.encoding();
-        send_request(self.transport.as_ref(), encoding, self.to, message, raw).await
+    /// Sends an append or vote request. Both are idempotent, so one that may be lost is resent.
+    async fn request(&self, message: &Message) -> Result<Reply, TransportError> {
+        let bytes = encode(self.shared.log.encoding(), message, &[]);
+        let transport = self.shared.transport.as_ref();
+        if bytes.len() >= LARGE_MESSAGE_BYTES {
+            return send_encoded(transport, self.to, bytes).await;
+        }
+        let delay = Duration::from_millis(self.shared.timing.lease_ms);
+        repeat_until_answered(delay, || send_encoded(transport, self.to, bytes.clone())).await
     }
 
-    /// Waits for the reply to the large request, and sends heartbeats in parallel so that the
-    /// leader does not appear unresponsive. openraft may cancel this future at any time; the
-    /// request stays in flight.
-    async fn await_large_append(&mut self) -> (Mono, Option<LogId>, Result<Reply, TransportError>) {
-        let (to, lost) = (self.to, |why: &str| TransportError::Lost {
-            to: self.to,
-            why: why.to_owned(),
-        });
-        let Some(large) = &mut self.large else {
-            return (Mono::now(), None, Err(lost("no request is in flight")));
-        };
-        let heartbeats = async {
-            loop {
-                tokio::time::sleep(LARGE_APPEND_HEARTBEAT_INTERVAL).await;
-                let heartbeat = Message::Append(AppendEntriesRequest {
-                    vote: large.vote,
-                    prev_log_id: None,
-                    entries: Vec::new(),
-                    leader_commit: None,
-                });
-                let sent_at = Mono::now();
-                let reply = send_request(
-                    self.transport.as_ref(),
-                    self.log.encoding(),
-                    to,
-                    &heartbeat,
-                    &[],
-                )
-                .await;
-                if let Ok(Reply::Append(Ok(AppendEntriesResponse::Success))) = reply {
-                    self.acks.record(to, large.vote.leader_id.term, sent_at);
-                }
+    /// Returns for how long this node's disk has been stalled, if another node should lead instead.
+    fn disqualifying_stall_ms(&self) -> Option<u64> {
+        let (shared, now) = (&self.shared, Mono::now());
+        let stalled_ms = shared.log.disk_progress().stalled_ms(now);
+        let should_yield = (shared.acks).should_yield(now, stalled_ms, shared.timing.lease_ms);
+        should_yield.then_some(stalled_ms)
+    }
+
+    /// Awaits `work`, and sends a keepalive at each heartbeat interval for which `is_due` holds:
+    /// openraft sends a follower nothing while a request to it is in flight. Gives up once a later
+    /// term has begun.
+    async fn with_keepalives<T>(
+        &self,
+        (vote, next_at): (Vote, &mut Instant),
+        is_due: impl Fn() -> bool,
+        work: impl Future<Output = T>,
+    ) -> Result<T, NetworkError> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                biased;
+                result = &mut work => return Ok(result),
+                () = sleep_until(*next_at) => *next_at = self.next_keepalive_at(),
             }
-        };
-        let reply = tokio::select! {
-            biased;
-            ended = &mut large.task => ended,
-            () = heartbeats => return (large.sent_at, None, Err(lost("heartbeats ended"))),
-        };
-        let (sent_at, last) = (large.sent_at, large.last);
-        self.large = None;
-        let reply = reply.unwrap_or_else(|e| Err(lost(&e.to_string())));
-        (sent_at, last, reply)
+            if self.shared.log.highest_term().load(Ordering::SeqCst) > vote.leader_id.term {
+                return Err(NetworkError::new(&AnyError::error(
+                    "a later term has begun",
+                )));
+            }
+            if self.shared.acks.is_leading() && is_due() {
+                self.send_keepalive(vote);
+            }
+        }
+    }
+
+    fn next_keepalive_at(&self) -> Instant {
+        Instant::now() + Duration::from_millis(self.shared.timing.heartbeat_ms)
+    }
+
+    /// Sends a keepalive in the background, so that several can be in flight on a slow link.
+    fn send_keepalive(&self, vote: Vote) {
+        let (shared, to, sent_at) = (self.shared.clone(), self.to, Mono::now());
+        let keepalive = Message::Append(AppendEntriesRequest {
+            vote,
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        });
+        tokio::spawn(async move {
+            let (transport, encoding) = (shared.transport.as_ref(), shared.log.encoding());
+            let reply = send_request(transport, encoding, to, &keepalive, &[]);
+            if let Ok(Ok(Reply::Append(Ok(AppendEntriesResponse::Success)))) =
+                timeout(LATE_REPLY_TIMEOUT, reply).await
+            {
+                let term = vote.leader_id.term;
+                (shared.acks).record(to, term, Acked::Keepalive, sent_at, Mono::now());
+            }
+        });
     }
 
     /// Tracks the follower's progress. If the follower lacks an entry that it has acknowledged, its
@@ -391,8 +368,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
         // Stop sending while the disk is stalled, so that another node can lead.
-        let busy_ms = self.log.disk_progress().stalled_ms(Mono::now());
-        if busy_ms > self.max_disk_stall_ms {
+        if let Some(busy_ms) = self.disqualifying_stall_ms() {
             let why = format!(
                 "replication is suspended: this node's disk has been stalled for {busy_ms} ms"
             );
@@ -401,47 +377,32 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         // A follower of an earlier release does not check this.
         check_contiguous(&rpc).map_err(|why| Unreachable::new(&AnyError::error(why)))?;
         let (vote, prev_log_id) = (rpc.vote, rpc.prev_log_id);
-        let wanted = rpc.entries.last().map(|entry| entry.log_id);
-        // Heartbeats bypass the request in flight.
+        let last = rpc.entries.last().map(|entry| entry.log_id);
         let is_heartbeat = rpc.entries.is_empty();
-        if !is_heartbeat {
-            self.large = self.large.take().filter(|large| large.is_part_of(&rpc));
-        }
-        let (sent_at, last, reply) = if !is_heartbeat && self.large.is_some() {
-            self.await_large_append().await
-        } else {
-            let sent_at = Mono::now();
-            let bytes = encode(self.log.encoding(), &Message::Append(rpc), &[]);
-            if bytes.len() < LARGE_MESSAGE_BYTES {
-                let reply = send_encoded(self.transport.as_ref(), self.to, bytes).await;
-                (sent_at, wanted, reply)
-            } else {
-                let (transport, to) = (Arc::clone(&self.transport), self.to);
-                self.large = Some(LargeAppend {
-                    vote,
-                    prev_log_id,
-                    last: wanted,
-                    sent_at,
-                    task: tokio::spawn(
-                        async move { send_encoded(transport.as_ref(), to, bytes).await },
-                    ),
-                });
-                self.await_large_append().await
-            }
-        };
+        let (sent_at, mut keepalive_at) = (Mono::now(), self.next_keepalive_at());
+        let message = Message::Append(rpc);
+        let reply = self.request(&message);
+        let reply = self.with_keepalives((vote, &mut keepalive_at), || true, reply);
+        let reply = reply.await?;
         match reply {
             // A higher vote ends openraft's replication task, and Raft stops with a fatal error if
             // it then hands that task a snapshot. It can do so only while no entries are in flight,
             // so a lagging follower's vote is reported with the next entries or snapshot instead.
             Ok(Reply::Append(Ok(AppendEntriesResponse::HigherVote(_))))
-                if is_heartbeat && prev_log_id < self.log.last() =>
+                if is_heartbeat && prev_log_id < self.shared.log.last() =>
             {
                 let why = format!("node {} has a higher vote", self.to);
                 Err(NetworkError::new(&AnyError::error(why)).into())
             }
             Ok(Reply::Append(Ok(response))) => {
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    self.acks.record(self.to, vote.leader_id.term, sent_at);
+                    let acked = if is_heartbeat {
+                        Acked::Heartbeat
+                    } else {
+                        Acked::Entries
+                    };
+                    let term = vote.leader_id.term;
+                    (self.shared.acks).record(self.to, term, acked, sent_at, Mono::now());
                 }
                 self.track_follower_progress(&response, last.or(prev_log_id), prev_log_id);
                 // A follower's acknowledgement counts only once the entry is on the leader's disk
@@ -451,19 +412,16 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
                     && let Some(last) = last.or(prev_log_id)
                     && !seeded(Bug::LeaderDiskIgnored)
                 {
-                    self.log
+                    let durable = self
+                        .shared
+                        .log
                         .disk_progress()
-                        .wait_until_durable(last.index)
-                        .await;
+                        .wait_until_durable(last.index);
+                    let may_lead = || self.disqualifying_stall_ms().is_none();
+                    self.with_keepalives((vote, &mut keepalive_at), may_lead, durable)
+                        .await?;
                 }
-                Ok(match response {
-                    // openraft has added entries to the request since the large message was sent,
-                    // so acknowledge only the entries that were sent.
-                    AppendEntriesResponse::Success if last != wanted => {
-                        AppendEntriesResponse::PartialSuccess(last)
-                    }
-                    response => response,
-                })
+                Ok(response)
             }
             Ok(Reply::Append(Err(e))) => Err(RemoteError::new(self.to, e).into()),
             Ok(other) => Err(self.unexpected_reply(&other).into()),
@@ -491,7 +449,9 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
     ) -> Result<SnapshotResponse<NodeId>, StreamingError<TypeConfig, Fatal<NodeId>>> {
         let message = Message::Snapshot(vote, snapshot.meta);
         let bytes = snapshot.snapshot.into_inner();
-        let sent = tokio::time::timeout(option.hard_ttl(), self.request(&message, &bytes));
+        let (transport, encoding) = (self.shared.transport.as_ref(), self.shared.log.encoding());
+        let sent = send_request(transport, encoding, self.to, &message, &bytes);
+        let sent = timeout(option.hard_ttl(), sent);
         let mut cancel = std::pin::pin!(cancel);
         let reply = tokio::select! {
             biased;
@@ -520,7 +480,15 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         rpc: VoteRequest<NodeId>,
         _: RPCOption,
     ) -> Result<VoteResponse<NodeId>, RpcError> {
-        match self.request(&Message::Vote(rpc), &[]).await {
+        let (candidacy, term) = (&self.shared.candidacy, rpc.vote.leader_id.term);
+        candidacy.record_vote(term, self.to, VoteStatus::Pending);
+        let reply = self.request(&Message::Vote(rpc)).await;
+        let status = match &reply {
+            Ok(Reply::Vote(Ok(response))) if response.vote_granted => VoteStatus::Granted,
+            _ => VoteStatus::Failed,
+        };
+        candidacy.record_vote(term, self.to, status);
+        match reply {
             Ok(Reply::Vote(Ok(response))) => Ok(response),
             Ok(Reply::Vote(Err(e))) => Err(RemoteError::new(self.to, e).into()),
             Ok(other) => Err(self.unexpected_reply(&other).into()),
@@ -532,35 +500,5 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         Backoff::new(std::iter::repeat(Duration::from_millis(
             UNREACHABLE_BACKOFF_MS,
         )))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn majority_ack_time_is_that_of_its_slowest_member() {
-        let acks = Acks::default();
-        let ids = |ids: &[u32]| ids.iter().map(|id| NodeId(*id)).collect::<BTreeSet<_>>();
-        let ack_time =
-            |joint: &[BTreeSet<NodeId>]| acks.majority_ack_time(NodeId(1), 4, joint, Mono(100));
-        assert_eq!(ack_time(&[ids(&[1])]), Some(Mono(100)), "alone");
-        assert_eq!(ack_time(&[ids(&[1, 2, 3])]), None);
-        acks.record(NodeId(2), 4, Mono(60));
-        acks.record(NodeId(3), 3, Mono(90));
-        assert_eq!(
-            ack_time(&[ids(&[1, 2, 3])]),
-            Some(Mono(60)),
-            "node 3 acknowledged an older term"
-        );
-        acks.record(NodeId(3), 4, Mono(80));
-        assert_eq!(ack_time(&[ids(&[1, 2, 3])]), Some(Mono(80)));
-        assert_eq!(
-            ack_time(&[ids(&[1, 2, 3]), ids(&[1, 2])]),
-            Some(Mono(60)),
-            "a joint configuration needs both majorities"
-        );
-        assert_eq!(ack_time(&[ids(&[1, 2, 3, 4, 5])]), Some(Mono(60)));
     }
 }

@@ -7,24 +7,23 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::ServerState;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-use super::election::{
-    ElectionAction, ElectionInput, ElectionTimers, overrides_earlier_grants, should_grant_pre_vote,
-};
+use super::election::{ElectionAction, ElectionInput, ElectionTimers};
 use super::handle::{Inner, TRANSFER_TIMEOUT_MS};
 use super::membership;
-use super::network::{Message, PreVoteRequest, Reply, send_request};
+use super::network::{Message, Reply, send_request};
 use super::type_config::{Metrics, Request, term_of};
 use super::types::{ClientWrite, ClusterChange, Error, Leadership, Member, MemberRole};
 use crate::cib::config::options;
 use crate::clock::{self, Mono};
-use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Term};
 
 /// Interval at which the leader reconciles voters with members while they differ.
 const RECONCILE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How much longer a leadership transfer waits for an election on slow disks.
+const SLOW_ELECTION_MS: u64 = 10_000;
 
 /// Runs heartbeats and elections and publishes leadership, until Raft stops.
 pub(super) async fn run(inner: Arc<Inner>) {
@@ -32,10 +31,15 @@ pub(super) async fn run(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let seed = u64::from(inner.me.0) ^ inner.client.as_u64_pair().0;
     let mut election = ElectionTimers::new(inner.config.timing, seed);
-    let mut bootstrapping = false;
+    let (mut bootstrapping, mut last_campaign) = (false, Mono(0));
     loop {
         let now = Mono::now();
         inner.update_voting_status();
+        if let Some(began) = inner.campaign_start()
+            && std::mem::replace(&mut last_campaign, began) != began
+        {
+            election.record_campaign(began);
+        }
         let step = if inner.two_node.is_raft_enabled() {
             election.step(now, inner.election_input())
         } else {
@@ -51,14 +55,11 @@ pub(super) async fn run(inner: Arc<Inner>) {
                 next
             }
             ElectionAction::Elect => {
-                inner.campaign().await;
+                inner.campaign(now).await;
                 now.plus(inner.config.timing.heartbeat_ms)
             }
             ElectionAction::PreVote => {
-                if inner.run_pre_vote().await {
-                    election.record_campaign(Mono::now());
-                    inner.campaign().await;
-                }
+                inner.start_pre_vote();
                 now.plus(inner.config.timing.heartbeat_ms)
             }
         };
@@ -75,12 +76,12 @@ pub(super) async fn run(inner: Arc<Inner>) {
             }
             () = sleep(wake.wait_from(Mono::now())) => false,
             _ = stop.wait_for(|stop| *stop) => {
-                inner.leadership.send_modify(|now| now.mine = false);
+                inner.stop_leading();
                 return;
             }
         };
         if ended {
-            inner.leadership.send_modify(|now| now.mine = false);
+            inner.stop_leading();
             let Some((core, next)) = inner.instances.wait_for_successor(generation).await else {
                 return;
             };
@@ -106,8 +107,8 @@ pub(super) async fn stop_on_disk_failure(inner: Arc<Inner>) {
     }
 }
 
-/// Logs once when the disk stalls and once when it recovers. A leader whose disk makes no progress
-/// for one lease period stops sending (`network.rs`), so another node takes over.
+/// Logs once when the disk stalls and once when it recovers. A leader whose disk is much slower
+/// than its followers' stops sending (`acks.rs`), so another node takes over.
 pub(super) async fn log_disk_stalls(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let max_stall_ms = inner.config.timing.lease_ms;
@@ -193,11 +194,12 @@ impl Inner {
         }
     }
 
+    #[cfg(any(debug_assertions, feature = "simulation"))]
     pub(super) fn term(&self) -> u64 {
         self.core().metrics().borrow().current_term
     }
 
-    fn election_input(&self) -> ElectionInput {
+    pub(super) fn election_input(&self) -> ElectionInput {
         let metrics = self.metrics();
         let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
         let before = |id: &&NodeId| **id < self.me && metrics.current_leader != Some(**id);
@@ -211,6 +213,7 @@ impl Inner {
                 self.last_pre_vote_grant(|to| to != self.me)
                     .unwrap_or_default(),
             ),
+            campaign: self.campaign_phase(),
             is_urgent: options::value(&self.state.borrow().cib, "address-lease").is_some(),
             resigned_until: Mono(self.resigned_until.load(Ordering::Relaxed)),
         }
@@ -222,7 +225,7 @@ impl Inner {
 
     /// Returns the time at which this node last granted a pre-vote, provided that the predicate
     /// `to` accepts the recipient of that pre-vote.
-    fn last_pre_vote_grant(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
+    pub(super) fn last_pre_vote_grant(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
         let last_grant = *self.last_vote_grant.lock().expect("no panic while held");
         last_grant.filter(|(id, _)| to(*id)).map(|(_, at)| at)
     }
@@ -252,6 +255,12 @@ impl Inner {
     /// are applied locally. It stops counting as leader when a majority no longer responds.
     fn publish_leadership(&self) {
         let metrics = self.metrics();
+        let is_leading = metrics.state == ServerState::Leader
+            && !self.has_resigned()
+            && !self.store.health().is_retrying();
+        let joint = metrics.membership_config.membership().get_joint_config();
+        self.acks
+            .set_leading(is_leading.then(|| (self.me, joint.clone())));
         let is_overdue = self.is_leader_overdue(&metrics);
         let (term, leader) = match self.reported_leader(metrics.current_term) {
             Some((term, leader)) => (term, Some(leader)),
@@ -270,6 +279,11 @@ impl Inner {
             *old = now;
             changed
         });
+    }
+
+    fn stop_leading(&self) {
+        self.acks.set_leading(None);
+        self.leadership.send_modify(|now| now.mine = false);
     }
 
     /// Returns whether no leader has been heard for much longer than the election timeout.
@@ -310,107 +324,6 @@ impl Inner {
         wanted.map(|member| member.id).collect::<BTreeSet<_>>() != voters
     }
 
-    async fn campaign(&self) {
-        tracing::info!(node = %self.me, "node {} is starting an election", self.me);
-        self.record_pre_vote_grant(self.me);
-        if let Err(e) = self.core().trigger().elect().await {
-            tracing::warn!(error = %e, "failed to start an election: {e}");
-        }
-    }
-
-    /// Runs a pre-vote. Returns true once a majority would vote for this node. This node counts
-    /// towards the majority.
-    async fn run_pre_vote(&self) -> bool {
-        let metrics = self.metrics();
-        let membership = metrics.membership_config.membership();
-        let request = PreVoteRequest {
-            term: metrics.current_term,
-            last: self.log.last(),
-        };
-        let wait = Duration::from_millis(self.config.timing.lease_ms);
-        let mut pre_votes = JoinSet::new();
-        let mut granted_by = BTreeSet::from([self.me]);
-        let is_majority = |granted_by: &BTreeSet<NodeId>| {
-            let joint = membership.get_joint_config();
-            joint
-                .iter()
-                .all(|voters| voters.intersection(granted_by).count() > voters.len() / 2)
-        };
-        for id in membership.voter_ids().filter(|id| *id != self.me) {
-            let (transport, encoding) = (Arc::clone(&self.transport), self.log.encoding());
-            let message = Message::PreVote(request.clone());
-            pre_votes.spawn(async move {
-                let reply = send_request(transport.as_ref(), encoding, id, &message, &[]);
-                let granted = matches!(timeout(wait, reply).await, Ok(Ok(Reply::PreVote(true))));
-                (id, granted)
-            });
-        }
-        while let Some(result) = pre_votes.join_next().await {
-            if let Ok((id, true)) = result {
-                granted_by.insert(id);
-            }
-            if is_majority(&granted_by) {
-                return true;
-            }
-        }
-        tracing::debug!(
-            node = %self.me,
-            "pre-vote for node {} got no majority; granted by {granted_by:?}",
-            self.me
-        );
-        false
-    }
-
-    pub(super) fn handle_pre_vote(&self, from: NodeId, request: &PreVoteRequest) -> bool {
-        let position = |id: super::type_config::LogId| (term_of(&id), id.index);
-        let candidate_log = request.last.map_or((0, 0), position);
-        let own_log = self.log.last().map_or((0, 0), position);
-        let (timing, now) = (self.config.timing, Mono::now());
-        let mut last_grant = self.last_pre_vote_grant(|to| to != from);
-        let mut input = self.election_input();
-        let leader_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
-        let earlier = *self.last_vote_grant.lock().expect("no panic while held");
-        let earlier = (earlier.map_or(from, |(grantee, _)| grantee), own_log);
-        let leaderless_ms = now.since(leader_contact);
-        if overrides_earlier_grants(&timing, leaderless_ms, (from, candidate_log), earlier) {
-            last_grant = self.last_pre_vote_grant(|to| to == self.me);
-            input.last_contact = leader_contact;
-        }
-        let granted = should_grant_pre_vote(
-            &timing,
-            now,
-            input,
-            self.majority_ack_time(),
-            last_grant,
-            candidate_log,
-            own_log,
-        ) || seeded(Bug::VoteWithinLease);
-        if granted {
-            self.record_pre_vote_grant(from);
-        }
-        granted
-    }
-
-    /// Handles a leadership transfer to this node. The old leader has stopped sending heartbeats.
-    pub(super) async fn accept_leadership_transfer(&self) {
-        let timing = self.config.timing;
-        let last_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
-        // No node votes for another candidate before the old leader's lease expires.
-        sleep(
-            last_contact
-                .plus(timing.lease_ms + 10)
-                .wait_from(Mono::now()),
-        )
-        .await;
-        for _ in 0..10 {
-            if self.run_pre_vote().await {
-                self.campaign().await;
-                return;
-            }
-            sleep(Duration::from_millis(timing.heartbeat_ms / 2)).await;
-        }
-    }
-
     pub(super) async fn step_down(self: Arc<Self>, to: Option<NodeId>) -> Result<(), Error> {
         let metrics = self.metrics();
         if metrics.state != ServerState::Leader {
@@ -425,7 +338,8 @@ impl Inner {
                 .successor(&metrics)
                 .ok_or_else(|| Error::Refused("there is no other voter to hand over to".into()))?,
         };
-        let resigned = Mono::now().plus(TRANSFER_TIMEOUT_MS);
+        let began = Mono::now();
+        let resigned = began.plus(TRANSFER_TIMEOUT_MS);
         self.resigned_until.store(resigned.0, Ordering::Relaxed);
         self.publish_leadership();
         let reply = send_request(
@@ -440,27 +354,37 @@ impl Inner {
             self.resigned_until.store(0, Ordering::Relaxed);
             return Err(Error::Refused(format!("node {to} is not responding")));
         }
-        let mut metrics = self.core().metrics();
-        let me = self.me;
-        let wait = metrics.wait_for(|now| {
-            now.state != ServerState::Leader && now.current_leader.is_some_and(|id| id != me)
-        });
-        let deadline = Instant::now() + Duration::from_millis(TRANSFER_TIMEOUT_MS);
-        let done = matches!(tokio::time::timeout_at(deadline, wait).await, Ok(Ok(_)));
+        let (term, mut metrics) = (metrics.current_term, self.core().metrics());
+        let mut done = false;
+        for limit_ms in [TRANSFER_TIMEOUT_MS, SLOW_ELECTION_MS] {
+            let wait = metrics.wait_for(|now| {
+                now.state != ServerState::Leader
+                    && now.current_leader.is_some_and(|id| id != self.me)
+            });
+            done = matches!(
+                timeout(Duration::from_millis(limit_ms), wait).await,
+                Ok(Ok(_))
+            );
+            // Wait longer only for an election that has begun.
+            if done || self.log.highest_term().load(Ordering::SeqCst) <= term {
+                break;
+            }
+        }
         self.resigned_until.store(0, Ordering::Relaxed);
         if done {
             Ok(())
         } else {
             Err(Error::Refused(format!(
-                "node {to} did not take over within {TRANSFER_TIMEOUT_MS} ms"
+                "node {to} did not take over within {} ms",
+                Mono::now().since(began)
             )))
         }
     }
 
     /// Whether a node has acknowledged a recent message of this leader.
     fn has_acknowledged(&self, id: NodeId) -> bool {
-        let is_recent = |at: Mono| Mono::now().since(at) < self.config.timing.lease_ms;
-        self.acks.last_ack(id).is_some_and(is_recent)
+        let since = Mono::now().minus(self.config.timing.lease_ms);
+        self.acks.has_processed_since(id, since)
     }
 
     /// Returns the best voter to hand over to: one that responds, is not being demoted or removed,

@@ -3,6 +3,8 @@
 
 mod cluster;
 mod corruption;
+#[cfg(debug_assertions)]
+mod slow;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,10 +22,10 @@ use uuid::Uuid;
 use super::codec::RecordEncoding;
 use super::log::Log;
 use super::machine::Machine;
-use super::network::{Acks, ConnectionFactory, Reply, encode};
+use super::network::{ConnectionFactory, Reply, encode};
 use super::store::{Identity, Store};
 use super::type_config::{StorageError, TypeConfig, Vote};
-use super::types::{Member, Transport, TransportError};
+use super::types::{Member, Timing, Transport, TransportError};
 use crate::terms::NodeId;
 
 pub(super) fn identity(node: u32) -> Identity {
@@ -79,12 +81,7 @@ async fn heartbeat_to_a_lagging_follower_does_not_end_its_replication() {
     let (_dir, mut log, _) = Builder.build().await.expect("created");
     let entry = blank_ent::<TypeConfig>(1, NodeId(1), 0);
     log.blocking_append([entry.clone()]).await.expect("stored");
-    let mut factory = ConnectionFactory {
-        transport: Arc::new(DeposingFollower),
-        acks: Acks::default(),
-        log,
-        max_disk_stall_ms: u64::MAX,
-    };
+    let mut factory = ConnectionFactory::new(Arc::new(DeposingFollower), log, Timing::default());
     let mut peer = factory.new_client(NodeId(2), &EmptyNode {}).await;
     for (prev_log_id, entries, is_reported) in [
         (None, vec![], false),

@@ -5,14 +5,12 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep, timeout};
-use tokio_rustls::TlsConnector;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
@@ -22,13 +20,14 @@ use super::wire::Frame;
 use super::wire::peer_client::PeerClient;
 use super::{MAX_MESSAGE_BYTES, tls};
 use crate::clock::Mono;
+use crate::link::{self, LATE_REPLY_TIMEOUT};
 use crate::terms::NodeId;
 
-/// Timeout for connecting, including the handshake. A path that is unresponsive for this long is
-/// down.
+/// A path that is unresponsive for this long, beyond its usual round trips, is down. Requests wait
+/// this long for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
-/// Delay between parallel connection attempts.
-const REDIAL_DELAY: Duration = Duration::from_millis(200);
+/// How long a request waits for a connection attempt that is already overdue.
+const OVERDUE_CONNECT_WAIT: Duration = Duration::from_millis(10);
 /// Time after which a connection with unacknowledged data is dropped and re-established. After a
 /// cable failure the kernel would otherwise wait for minutes.
 const UNACKED_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -205,13 +204,17 @@ async fn probe_periodically(path: Weak<Path>) {
     loop {
         let pause = {
             let Some(path) = path.upgrade() else { return };
-            if !path.responds_within(CONNECT_TIMEOUT).await
-                && path.monitor.health().condition() != PathCondition::Down
-            {
-                path.monitor.record_failure(&format!(
-                    "no answer within {} ms",
-                    CONNECT_TIMEOUT.as_millis()
-                ));
+            let usual = path.monitor.health().round_trip().unwrap_or_default();
+            let limit = CONNECT_TIMEOUT + 3 * usual;
+            let mut ping = std::pin::pin!(path.responds_within(LATE_REPLY_TIMEOUT));
+            let in_time = timeout(limit, &mut ping).await;
+            if in_time != Ok(true) && path.condition() != PathCondition::Down {
+                let why = format!("no answer within {} ms", limit.as_millis());
+                path.monitor.record_failure(&why);
+            }
+            // A late response raises the usual round trip, and with it the limit.
+            if in_time.is_err() {
+                ping.await;
             }
             match path.condition() {
                 PathCondition::Up => HEALTHY_PROBE_INTERVAL,
@@ -294,6 +297,19 @@ impl RequestFailure {
 #[error("{0}")]
 struct ConnectError(String);
 
+/// A connection attempt. It outlives the request that began it, so that a link with slow handshakes
+/// is connected for a later request.
+struct ConnectAttempt {
+    began: Instant,
+    task: JoinHandle<std::io::Result<TlsStream<TcpStream>>>,
+}
+
+impl Drop for ConnectAttempt {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
 /// Creates a channel that connects lazily and reconnects after each failure.
 fn lazy_channel(
     address: SocketAddr,
@@ -301,25 +317,39 @@ fn lazy_channel(
     monitor: Option<Arc<PathMonitor>>,
     loss_timeout: Duration,
 ) -> Channel {
+    // Requests on a monitored path are retried, or have other paths to try.
+    let patience = match monitor {
+        Some(_) => CONNECT_TIMEOUT,
+        None => LATE_REPLY_TIMEOUT,
+    };
+    let pending: Arc<Mutex<Option<ConnectAttempt>>> = Arc::default();
     let connector = tower::service_fn(move |_: Uri| {
-        let (tls_params, monitor) = (tls_params.clone(), monitor.clone());
+        let (monitor, pending) = (monitor.clone(), Arc::clone(&pending));
+        let earlier = pending.lock().expect("no panic while held").take();
+        let mut attempt = earlier.unwrap_or_else(|| {
+            let (name, config) = (tls_params.name.clone(), (tls_params.config)());
+            ConnectAttempt {
+                began: Instant::now(),
+                task: tokio::spawn(link::connect_tls(address, name, config, loss_timeout)),
+            }
+        });
         async move {
-            let config = (tls_params.config)();
-            let why = match timeout(
-                CONNECT_TIMEOUT,
-                connect_tls(address, tls_params.name, config, loss_timeout),
-            )
-            .await
-            {
-                Ok(Ok(stream)) => {
+            let deadline = (attempt.began + patience).max(Instant::now() + OVERDUE_CONNECT_WAIT);
+            let result = timeout_at(deadline, &mut attempt.task).await;
+            let why = match result {
+                Ok(Ok(Ok(stream))) => {
                     if let Some(monitor) = monitor {
                         let local = stream.get_ref().0.local_addr().ok();
                         *monitor.local.lock().expect("no panic while held") = local;
                     }
                     return Ok(TokioIo::new(stream));
                 }
-                Ok(Err(e)) => tls::explain_handshake_error(&e),
-                Err(_) => format!("no answer within {} ms", CONNECT_TIMEOUT.as_millis()),
+                Ok(Ok(Err(e))) => tls::explain_handshake_error(&e),
+                Ok(Err(e)) => e.to_string(),
+                Err(_) => {
+                    *pending.lock().expect("no panic while held") = Some(attempt);
+                    format!("no answer within {} ms", patience.as_millis())
+                }
             };
             Err(std::io::Error::other(ConnectError(format!(
                 "{address}: {why}"
@@ -329,7 +359,7 @@ fn lazy_channel(
     // The connector has the address, so the URI is a placeholder.
     Endpoint::from_static("http://node")
         .http2_keep_alive_interval(UNACKED_TIMEOUT)
-        .keep_alive_timeout(loss_timeout)
+        .keep_alive_timeout(loss_timeout.max(LATE_REPLY_TIMEOUT))
         .keep_alive_while_idle(true)
         .initial_connection_window_size(HTTP2_WINDOW_BYTES)
         .initial_stream_window_size(HTTP2_WINDOW_BYTES)
@@ -357,32 +387,10 @@ pub(super) fn channel_with_timeout(
     lazy_channel(address, PeerTlsParams { name, config }, None, loss_timeout)
 }
 
-async fn connect_tls(
-    address: SocketAddr,
-    name: ServerName<'static>,
-    config: Arc<ClientConfig>,
-    loss_timeout: Duration,
-) -> std::io::Result<TlsStream<TcpStream>> {
-    let stream = dial(address).await?;
-    configure_socket_with_timeout(&stream, loss_timeout)?;
-    TlsConnector::from(config).connect(name, stream).await
-}
-
-/// Connects, starting further attempts while the first is pending. The kernel retransmits a lost
-/// SYN only after one second, which would prolong every network outage by that much.
-async fn dial(address: SocketAddr) -> std::io::Result<TcpStream> {
-    let mut attempts = FuturesUnordered::new();
-    loop {
-        attempts.push(TcpStream::connect(address));
-        if let Ok(Some(result)) = timeout(REDIAL_DELAY, attempts.next()).await {
-            return result;
-        }
-    }
-}
-
-/// Disables Nagle's algorithm and sets the default TCP user timeout.
+/// Configures an accepted connection. Its round trip is unknown, and the client replaces it if it
+/// breaks, so the TCP user timeout is long.
 pub(super) fn configure_socket(stream: &TcpStream) -> std::io::Result<()> {
-    configure_socket_with_timeout(stream, UNACKED_TIMEOUT)
+    link::configure_socket(stream, LATE_REPLY_TIMEOUT)
 }
 
 /// Disables Nagle's algorithm and sets the TCP user timeout to `loss_timeout`.
@@ -390,6 +398,5 @@ pub(super) fn configure_socket_with_timeout(
     stream: &TcpStream,
     loss_timeout: Duration,
 ) -> std::io::Result<()> {
-    stream.set_nodelay(true)?;
-    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(loss_timeout))
+    link::configure_socket(stream, loss_timeout)
 }

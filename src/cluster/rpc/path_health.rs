@@ -20,6 +20,9 @@ use crate::clock::Mono;
 /// Number of consecutive responses before a path that was down is used again.
 const RESPONSES_TO_RECOVER: u32 = 2;
 
+/// A single response that takes longer was held up by an interruption, and is no round-trip time.
+const LATE: Duration = Duration::from_secs(1);
+
 /// The state of a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PathCondition {
@@ -50,6 +53,8 @@ pub(super) struct PathHealth {
     since: Mono,
     consecutive_responses: u32,
     round_trip: Option<Duration>,
+    /// Whether the last measured response was late.
+    was_late: bool,
     error: Option<String>,
 }
 
@@ -61,6 +66,7 @@ impl PathHealth {
             since: now,
             consecutive_responses: 0,
             round_trip: None,
+            was_late: false,
             error: None,
         }
     }
@@ -72,7 +78,9 @@ impl PathHealth {
         now: Mono,
         after: Option<Duration>,
     ) -> Option<PathTransition> {
-        if let Some(after) = after {
+        if let Some(after) = after
+            && (std::mem::replace(&mut self.was_late, after > LATE) || after <= LATE)
+        {
             let before = self.round_trip.unwrap_or(after);
             self.round_trip = Some((before * 7 + after) / 8);
         }
@@ -217,5 +225,9 @@ mod tests {
         health.record_response(Mono(1), Some(MS * 8));
         health.record_response(Mono(2), Some(MS * 16));
         assert_eq!(health.round_trip(), Some(MS * 9));
+        health.record_response(Mono(3), Some(MS * 2_009));
+        assert_eq!(health.round_trip(), Some(MS * 9), "an interruption");
+        health.record_response(Mono(4), Some(MS * 2_009));
+        assert_eq!(health.round_trip(), Some(MS * 259), "a slow link");
     }
 }

@@ -17,6 +17,9 @@ const UNREACHABLE_GRACE_MS: u64 = 15_000;
 /// How long a [`LeaseLapseProof`] stays valid. This exceeds the time between two lease snapshots.
 const LAPSE_VALID_MS: u64 = 250;
 
+/// Allowance for the interval between refusal requests, and for jitter.
+const REFUSAL_SLACK_MS: u64 = 300;
+
 fn is_lost(state: PeerState) -> bool {
     matches!(state, PeerState::Lost { .. } | PeerState::Expired)
 }
@@ -77,15 +80,19 @@ impl Machine {
         let ack_time = majority_ack_time(&self.voters, &detector.followed, self.me, now);
         // Nodes send heartbeats to voters only, so a leader that is no longer a voter receives
         // none.
-        let majority = votes(&self.me)
-            && ack_time.is_some_and(|ack_time| ack_time.plus(self.timing.lease_ms) > now);
+        let limit_ms =
+            (self.timing.lease_ms).max(self.majority_round_trip_ms() + self.timing.suspect_ms);
+        let majority = votes(&self.me) && ack_time.is_some_and(|at| at.plus(limit_ms) > now);
         if majority != detector.majority {
             detector.majority = majority;
             effects.push(Effect::Majority(majority));
         }
         if majority {
             self.evaluate_peers(now, &mut detector, effects);
-            let has_ended = |id: &NodeId| self.addresses_end(now, *id).is_some_and(|at| at <= now);
+            let has_ended = |id: &NodeId| {
+                let proof_time = self.proof_time(now, *id, &detector);
+                (self.addresses_end(proof_time, *id)).is_some_and(|at| at <= proof_time)
+            };
             let refused = detector.refusal_thresholds.keys().copied();
             let ended: BTreeSet<NodeId> = refused.filter(has_ended).collect();
             if !ended.is_subset(&detector.addresses_ended) {
@@ -94,6 +101,31 @@ impl Machine {
             detector.addresses_ended = ended;
         }
         self.quorum.detector = Some(detector);
+    }
+
+    /// Returns the round trip of the slowest voter that this node needs for a majority.
+    fn majority_round_trip_ms(&self) -> u64 {
+        let needed = majority_value(&self.voters, |voter| match voter == self.me {
+            true => Some((u64::MAX, 0)),
+            false => {
+                let round_trip = self.quorum.round_trips.get(&voter)?;
+                Some((*self.quorum.answered.get(&voter)?, round_trip.ms()))
+            }
+        });
+        needed.map_or(0, |(_, ms)| ms.min(self.loss_ms))
+    }
+
+    /// Returns the time at which the voters' refusals of a node are judged. On a slow link they
+    /// have ended when they arrive, so that time is in the past. A conclusion about it is as safe
+    /// as one that was drawn then and reached the coordinator only now, provided that this node
+    /// already led then, and has not heard from the node since.
+    fn proof_time(&self, now: Mono, id: NodeId, detector: &DetectorState) -> Mono {
+        let needed_ms = self.majority_round_trip_ms() + REFUSAL_SLACK_MS;
+        let lag_ms = needed_ms.saturating_sub(LeaseDurations::STANDARD.refusal_ms);
+        let heard = self.quorum.last_heartbeat(id, detector.since);
+        // A refusal that was requested before those events has ended by `earliest`.
+        let earliest = (heard.max(detector.since)).plus(LeaseDurations::STANDARD.refusal_ms);
+        now.minus(lag_ms).max(earliest.min(now))
     }
 
     fn evaluate_peers(
@@ -133,12 +165,13 @@ impl Machine {
                     Some(_) => {}
                     None => drop(detector.refusal_thresholds.remove(&id)),
                 }
+                let proof_time = self.proof_time(now, id, detector);
                 let tracker = self.quorum.peers.get(&id);
                 let advertised_policy = tracker
                     .and_then(|tracker| tracker.advertised.current())
                     .unwrap_or_default();
                 (
-                    self.confirmed_peer_state(now, id, verdict, last_reported),
+                    self.confirmed_peer_state(proof_time, id, verdict, last_reported),
                     advertised_policy.pledge,
                     tracker.map(|it| it.startup).unwrap_or_default(),
                 )
@@ -274,7 +307,8 @@ impl Machine {
         if !lost {
             return Some(PeerState::Suspect { heard });
         }
-        let stopped = self.stop_deadline(now, id).is_some_and(|at| now > at);
+        let proof_time = self.proof_time(now, id, detector);
+        let stopped = (self.stop_deadline(proof_time, id)).is_some_and(|at| proof_time > at);
         Some(match stopped || last_reported == Some(PeerState::Expired) {
             true => PeerState::Expired,
             false => PeerState::Lost { heard },
@@ -352,8 +386,12 @@ impl Machine {
     /// Returns proofs of lease expiry. Covers the nodes whose leases the leader has asked the
     /// voters not to renew.
     pub(super) fn lapse_proofs(&self, now: Mono) -> Vec<LeaseLapseProof> {
-        let valid_until = now.plus(LAPSE_VALID_MS);
-        let lapse = |&node: &NodeId| {
+        let lapse = |node: NodeId, detector: &DetectorState| {
+            let proof_time = self.proof_time(now, node, detector);
+            let valid_until = match proof_time < now {
+                true => proof_time,
+                false => now.plus(LAPSE_VALID_MS),
+            };
             let advertised = self
                 .quorum
                 .peers
@@ -378,8 +416,8 @@ impl Machine {
             .iter()
             .filter(|detector| detector.majority);
         detector
-            .flat_map(|detector| detector.refusal_thresholds.keys())
-            .map(lapse)
+            .flat_map(|it| it.refusal_thresholds.keys().map(move |node| (*node, it)))
+            .map(|(node, detector)| lapse(node, detector))
             .collect()
     }
 
@@ -395,7 +433,12 @@ impl Machine {
         let end = |id: NodeId| {
             let promised = self.quorum.voter.granted_until(id);
             let unheard = promised.max(now).plus(self.timing.suspect_ms);
-            self.lease_free_from(now, id).unwrap_or(unheard)
+            // On a slow link only an earlier proof exists, which may show a later promise.
+            let detector = self.quorum.detector.as_ref();
+            let earlier =
+                detector.and_then(|it| self.lease_free_from(self.proof_time(now, id, it), id));
+            let estimate = unheard.max(earlier.unwrap_or_default());
+            self.lease_free_from(now, id).unwrap_or(estimate)
         };
         others.map(|id| (*id, end(*id))).collect()
     }
@@ -425,7 +468,9 @@ impl Machine {
         let others = self.members.iter().filter(|id| **id != self.me);
         let due = others.filter_map(|&id| match detector.reported.get(&id) {
             Some(PeerState::Expired) => None,
-            Some(PeerState::Lost { .. }) => Some(self.stop_deadline(now, id)?.plus(1)),
+            Some(PeerState::Lost { .. }) => {
+                Some(self.stop_deadline(now, id)?.plus(1)).filter(|at| *at > now)
+            }
             Some(PeerState::Suspect { .. }) => {
                 let lost = self.lost_at(id, detector).plus(1);
                 let deadlines = self

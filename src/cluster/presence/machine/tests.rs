@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::terms::Disks;
 
+mod slow_links;
 mod thresholds;
 mod voter_leases;
 
@@ -17,6 +18,8 @@ struct World {
     cut: BTreeSet<(u32, u32)>,
     cannot_receive: BTreeSet<u32>,
     stopped: BTreeSet<u32>,
+    /// Extra one-way delay of the messages from and to each node.
+    delays: BTreeMap<u32, u64>,
     in_flight: Vec<(Mono, u32, u32, Event)>,
     log: Vec<(Mono, u32, Effect)>,
     /// Each node's voter record on disk.
@@ -36,6 +39,7 @@ impl World {
             cut,
             cannot_receive,
             stopped,
+            delays: BTreeMap::new(),
             in_flight,
             log,
             records,
@@ -72,8 +76,12 @@ impl World {
                     self.in_flight.push((self.now.plus(1), id, to.0, event));
                 }
                 Effect::Question(to, heartbeat) => {
-                    self.in_flight
-                        .push((self.now.plus(1), id, to.0, Event::Question(heartbeat)));
+                    self.in_flight.push((
+                        self.arrival(id, to.0),
+                        id,
+                        to.0,
+                        Event::Question(heartbeat),
+                    ));
                 }
                 Effect::Note(record) => {
                     self.records.insert(id, record);
@@ -85,11 +93,17 @@ impl World {
                         from: NodeId(id),
                         answer: response,
                     };
-                    self.in_flight.push((self.now.plus(1), id, to.0, event));
+                    self.in_flight
+                        .push((self.arrival(id, to.0), id, to.0, event));
                 }
                 other => self.log.push((self.now, id, other)),
             }
         }
+    }
+
+    fn arrival(&self, from: u32, to: u32) -> Mono {
+        let delay = self.delays.get(&from).max(self.delays.get(&to));
+        self.now.plus(1 + delay.unwrap_or(&0))
     }
 
     fn run(&mut self, ms: u64) {

@@ -4,6 +4,7 @@
 
 use super::policy_reports::{PolicyReport, PolicyReports};
 use super::*;
+use crate::link::RoundTrip;
 use crate::presence::quorum_lease::support::UnrefusedPeriods;
 use crate::presence::types::{
     AdvertisedPolicy, LeaseRefusal, QuorumHeartbeat, ShortLease, VoterResponse,
@@ -11,6 +12,9 @@ use crate::presence::types::{
 
 /// The cluster level from which quorum leases are used.
 pub const QUORUM_LEASE_LEVEL: u32 = 2;
+
+/// Number of heartbeats without any response after which an incarnation is replaced.
+const MAX_IGNORED_HEARTBEATS: usize = 64;
 
 /// A node's state as lease holder, as voter and, while it leads, as leader.
 #[derive(Debug)]
@@ -31,6 +35,8 @@ pub(super) struct QuorumLeaseState {
     pub(super) records: VoterRecordTracker,
     /// The newest heartbeat that each voter has answered.
     pub(super) answered: BTreeMap<NodeId, u64>,
+    /// How long each voter takes to answer.
+    pub(super) round_trips: BTreeMap<NodeId, RoundTrip>,
     pub(super) peers: BTreeMap<NodeId, PeerTracker>,
     /// The last time at which this node had no contact with a majority. A peer's silence before
     /// that time counts toward neither the suspicion timeout nor the loss timeout.
@@ -84,6 +90,8 @@ pub(super) struct PeerTracker {
     pub(super) term: Term,
     /// Send time of the newest response known to have arrived.
     pub(super) last_delivered: Option<Mono>,
+    /// How long the peer takes to acknowledge a response.
+    round_trip: RoundTrip,
     /// Recently answered heartbeats.
     pub(super) replies: VecDeque<(u64, Mono)>,
     /// The peer's lease-expiry policy, as received directly and through other voters.
@@ -166,6 +174,7 @@ impl QuorumLeaseState {
             refusals: RefusalTracker::new(Mono(0), LeaseDurations::STANDARD, None),
             records: VoterRecordTracker::default(),
             answered: BTreeMap::new(),
+            round_trips: BTreeMap::new(),
             peers: BTreeMap::new(),
             isolated_until: Mono(0),
             paused_until: Mono(0),
@@ -356,7 +365,7 @@ impl Machine {
     pub(super) fn is_ignored_by_voters(&self) -> bool {
         self.uses_quorum_leases
             && self.quorum.answered.is_empty()
-            && self.sent_heartbeats.len() == MAX_TRACKED_HEARTBEATS
+            && self.sent_heartbeats.len() >= MAX_IGNORED_HEARTBEATS
     }
 
     /// Detects loss of contact with a majority. That indicates a network failure, after which the
@@ -487,8 +496,12 @@ impl Machine {
         let arrived = tracker
             .replies
             .iter()
-            .find(|(number, _)| *number == heartbeat.heard);
-        tracker.last_delivered = arrived.map(|(_, at)| *at).or(tracker.last_delivered);
+            .rfind(|(number, _)| *number == heartbeat.heard);
+        if let Some(&(_, at)) = arrived
+            && tracker.last_delivered.replace(at) < Some(at)
+        {
+            tracker.round_trip.record(now.since(at));
+        }
         let report = PolicyReport {
             policy: heartbeat.word,
             earliest: now,
@@ -516,7 +529,9 @@ impl Machine {
         } else {
             // A node that sends but cannot receive (a one-way link) counts as unresponsive, because
             // it cannot take commands.
-            let timeout_ms = 2 * tracker.suspicion_timeout_ms(&self.timing);
+            let suspect_ms = tracker.suspicion_timeout_ms(&self.timing);
+            let round_trip_ms = tracker.round_trip.ms().min(self.loss_ms);
+            let timeout_ms = suspect_ms + suspect_ms.max(round_trip_ms);
             let hears_us = |at: Mono| now.since(at) <= timeout_ms;
             if tracker.last_delivered.is_some_and(hears_us) {
                 tracker.last_heard = Some((now, heartbeat.life));
@@ -595,7 +610,7 @@ impl Machine {
         let sent_at = self
             .sent_heartbeats
             .iter()
-            .find(|(number, _)| *number == response.number);
+            .rfind(|(number, _)| *number == response.number);
         let Some((_, sent_at)) = sent_at.copied() else {
             return; // The response is for an earlier incarnation.
         };
@@ -604,6 +619,10 @@ impl Machine {
             return;
         }
         let previous = self.quorum.answered.insert(from, response.number);
+        if previous < Some(response.number) {
+            let round_trip = self.quorum.round_trips.entry(from).or_default();
+            round_trip.record(now.since(sent_at));
+        }
         match previous {
             // The voter counts this node as alive only once it knows that its responses arrive
             // here. The next heartbeat confirms their arrival, so send it immediately.
@@ -688,7 +707,7 @@ impl Machine {
         if let Some((_, sent_at)) = self
             .sent_heartbeats
             .iter()
-            .find(|(number, _)| *number == heard)
+            .rfind(|(number, _)| *number == heard)
         {
             self.renewed_at = self.renewed_at.max(*sent_at);
         }

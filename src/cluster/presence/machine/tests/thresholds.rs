@@ -5,7 +5,7 @@ use super::*;
 const LOSS_MS: u64 = 5_000;
 
 /// Returns three nodes that have run for a long time, led by node 1.
-fn settled() -> World {
+pub(super) fn settled() -> World {
     let mut w = World::new(3);
     for id in 1..=3 {
         w.step(id, Event::Level(3));

@@ -1,0 +1,120 @@
+//! What all connections between nodes share: how they are opened, and how slow they may be.
+//!
+//! Inputs: a peer's address, TLS parameters, measured round trips.
+//!
+//! Outputs: TLS connections whose timeouts fit their link.
+//!
+//! Side effects: opens sockets.
+
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+/// The longest round trip to which timeouts adapt. A slower link counts as broken.
+pub(crate) const MAX_ROUND_TRIP_MS: u64 = 4_000;
+/// How long a reply is awaited if waiting delays nothing else.
+pub(crate) const LATE_REPLY_TIMEOUT: Duration = Duration::from_millis(MAX_ROUND_TRIP_MS + 1_000);
+/// Timeout of the TCP and TLS handshakes together, which take two round trips.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(3 * MAX_ROUND_TRIP_MS);
+/// Delay between parallel connection attempts.
+const REDIAL_DELAY: Duration = Duration::from_millis(200);
+/// Maximum number of parallel connection attempts.
+const MAX_DIALS: usize = 6;
+
+/// The round-trip time that a link has sustained. One late reply, as after an interruption or a
+/// pause of the process, does not raise it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RoundTrip {
+    last_ms: u64,
+    sustained_ms: u64,
+}
+
+impl RoundTrip {
+    pub(crate) fn record(&mut self, ms: u64) {
+        self.sustained_ms = ms.min(self.last_ms).min(MAX_ROUND_TRIP_MS);
+        self.last_ms = ms;
+    }
+
+    pub(crate) fn ms(&self) -> u64 {
+        self.sustained_ms
+    }
+}
+
+/// Opens a TLS connection. The kernel drops it once data has been unacknowledged for
+/// `unacked_timeout` plus three of the link's round trips.
+pub(crate) async fn connect_tls(
+    address: SocketAddr,
+    name: ServerName<'static>,
+    config: Arc<ClientConfig>,
+    unacked_timeout: Duration,
+) -> io::Result<TlsStream<TcpStream>> {
+    let connecting = async {
+        let began = Instant::now();
+        let stream = dial(address).await?;
+        let dialed = began.elapsed();
+        configure_socket(
+            &stream,
+            unacked_timeout + 3 * dialed.min(LATE_REPLY_TIMEOUT),
+        )?;
+        let stream = TlsConnector::from(config).connect(name, stream).await?;
+        // Either handshake may have waited for the end of an interruption.
+        let round_trip = dialed.min(began.elapsed() - dialed);
+        configure_socket(stream.get_ref().0, unacked_timeout + 3 * round_trip)?;
+        Ok(stream)
+    };
+    timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| {
+        let why = format!("no answer within {} ms", CONNECT_TIMEOUT.as_millis());
+        io::Error::new(io::ErrorKind::TimedOut, why)
+    })?
+}
+
+/// Connects, starting further attempts while the first is pending. The kernel retransmits a lost
+/// SYN only after one second, which would prolong every network outage by that much. The first
+/// attempt is never given up, because the link may only be slow.
+async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+    let mut attempts = Vec::new();
+    loop {
+        if attempts.len() == MAX_DIALS {
+            drop(attempts.remove(1));
+        }
+        attempts.push(Box::pin(TcpStream::connect(address)));
+        let any = poll_fn(|context| {
+            let mut polls = attempts.iter_mut().map(|it| it.as_mut().poll(context));
+            polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+        });
+        if let Ok(result) = timeout(REDIAL_DELAY, any).await {
+            return result;
+        }
+    }
+}
+
+/// Disables Nagle's algorithm and sets the TCP user timeout.
+pub(crate) fn configure_socket(stream: &TcpStream, unacked_timeout: Duration) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(unacked_timeout))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_repeated_delays_raise_the_round_trip() {
+        let mut round_trip = RoundTrip::default();
+        let sustained = [1, 3_000, 1, 2_000, 2_100, 9_000, 9_000, 2].map(|ms| {
+            round_trip.record(ms);
+            round_trip.ms()
+        });
+        assert_eq!(sustained, [0, 1, 1, 1, 2_000, 2_100, MAX_ROUND_TRIP_MS, 2]);
+    }
+}
