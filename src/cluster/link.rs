@@ -6,6 +6,8 @@
 //!
 //! Side effects: opens sockets.
 
+mod source;
+
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -19,6 +21,8 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+
+pub(crate) use source::{connect_from, set_member_addresses, source_address};
 
 /// The longest round trip to which timeouts adapt. A slower link counts as broken.
 pub(crate) const MAX_ROUND_TRIP_MS: u64 = 4_000;
@@ -82,12 +86,13 @@ pub(crate) async fn connect_tls(
 /// SYN only after one second, which would prolong every network outage by that much. The first
 /// attempt is never given up, because the link may only be slow.
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+    let source = source_address(address).await;
     let mut attempts = Vec::new();
     loop {
         if attempts.len() == MAX_DIALS {
             drop(attempts.remove(1));
         }
-        attempts.push(Box::pin(TcpStream::connect(address)));
+        attempts.push(Box::pin(connect_from(source, address)));
         let any = poll_fn(|context| {
             let mut polls = attempts.iter_mut().map(|it| it.as_mut().poll(context));
             polls.find(Poll::is_ready).unwrap_or(Poll::Pending)

@@ -9,12 +9,12 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
-use tokio::net::UdpSocket;
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
@@ -218,18 +218,17 @@ impl Drop for ClientSession {
 }
 
 impl Client {
+    /// Starts a session between the same addresses as the connection that the secret is from.
     pub(super) async fn connect(
         &self,
         secret: &SessionSecret,
-        (to, address): (NodeId, SocketAddr),
+        (to, stream): (NodeId, &TcpStream),
         events: mpsc::Sender<Event>,
     ) -> std::io::Result<()> {
-        let any = match address {
-            SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
-            SocketAddr::V6(_) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
-        };
-        let socket = Rc::new(UdpSocket::bind(any).await?);
-        socket.connect(address).await?;
+        let mut source = stream.local_addr()?;
+        source.set_port(0);
+        let socket = Rc::new(UdpSocket::bind(source).await?);
+        socket.connect(stream.peer_addr()?).await?;
         let cipher = Rc::new(RefCell::new(Cipher::pair(secret).0));
         let (from, opener) = (Rc::clone(&socket), Rc::clone(&cipher));
         let reader = tokio::task::spawn_local(async move {

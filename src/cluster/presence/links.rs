@@ -278,7 +278,7 @@ pub(super) fn spawn_link(
             retransmit_without_backoff(stream.get_ref().0);
             if let Some(secret) = SessionSecret::export(stream.get_ref().1)
                 && let Err(e) = datagrams
-                    .connect(&secret, (to, address), events.clone())
+                    .connect(&secret, (to, stream.get_ref().0), events.clone())
                     .await
             {
                 tracing::debug!(

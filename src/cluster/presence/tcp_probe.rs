@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::timing::Timing;
 use super::types::Event;
+use crate::link;
 use crate::terms::NodeId;
 
 /// Number of connection attempts in one reachability check. TCP itself retransmits a SYN only after
@@ -47,7 +47,7 @@ pub(super) async fn probe_node(
 async fn is_host_reachable(addresses: &[SocketAddr], wait: Duration) -> bool {
     let attempt = |address: SocketAddr, number: u32| async move {
         sleep(wait / CONNECT_ATTEMPTS * number).await;
-        match TcpStream::connect(address).await {
+        match link::connect_from(link::source_address(address).await, address).await {
             Ok(_) => true,
             Err(e) => e.kind() == std::io::ErrorKind::ConnectionRefused,
         }
@@ -69,6 +69,8 @@ async fn is_host_reachable(addresses: &[SocketAddr], wait: Duration) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpStream;
+
     use super::*;
 
     const WAIT: Duration = Duration::from_millis(300);

@@ -157,11 +157,12 @@ impl Peers {
 
     /// Sets peer addresses, for example from a join response before the replicated state has them.
     pub fn set_addresses(&self, members: impl IntoIterator<Item = (NodeId, Vec<SocketAddr>)>) {
+        let mut others: BTreeMap<NodeId, Vec<SocketAddr>> = members.into_iter().collect();
+        if let Some(own) = others.remove(&self.inner.keys.identity().1) {
+            crate::link::set_member_addresses(own, others.values().flatten().copied().collect());
+        }
         let mut by_node = self.inner.by_node.lock().expect("no panic while held");
-        for (id, addresses) in members {
-            if id == self.inner.keys.identity().1 {
-                continue;
-            }
+        for (id, addresses) in others {
             let peer = match by_node.remove(&id) {
                 Some(peer) if peer.has_addresses(&addresses) => peer,
                 before => self.connect(id, &addresses, before),
