@@ -35,8 +35,8 @@ pub(crate) struct ElectionInput {
     pub(crate) voter: bool,
     /// Whether there is only one voter.
     pub(crate) sole_voter: bool,
-    /// Number of voters with a lower id than this node, excluding the leader. It staggers the
-    /// election timeouts.
+    /// Number of voters with a lower id than this node, excluding the leader. Witnesses come
+    /// last. It staggers the election timeouts.
     pub(crate) rank: u64,
     /// When this node last heard from a leader or granted a pre-vote to another node.
     pub(crate) last_contact: Mono,

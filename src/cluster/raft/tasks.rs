@@ -186,6 +186,10 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
     }
 }
 
+fn is_witness(member: Option<&Member>) -> bool {
+    member.is_some_and(|member| member.role == MemberRole::Witness)
+}
+
 impl Inner {
     pub(super) fn update_transport_members(&self) {
         let members = self.state.borrow().members.clone();
@@ -202,7 +206,10 @@ impl Inner {
     pub(super) fn election_input(&self) -> ElectionInput {
         let metrics = self.metrics();
         let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
-        let before = |id: &&NodeId| **id < self.me && metrics.current_leader != Some(**id);
+        let members = self.state.borrow().members.clone();
+        let order = |id: NodeId| (is_witness(members.get(&id)), id);
+        let before =
+            |id: &&NodeId| order(**id) < order(self.me) && metrics.current_leader != Some(**id);
         ElectionInput {
             leading: metrics.state == ServerState::Leader,
             // A candidate must store its vote.
@@ -388,7 +395,7 @@ impl Inner {
     }
 
     /// Returns the best voter to hand over to: one that responds, is not being demoted or removed,
-    /// and is up to date.
+    /// is up to date, and is no witness.
     fn successor(&self, metrics: &Metrics) -> Option<NodeId> {
         let replication = metrics.replication.as_ref()?;
         let voters = metrics.membership_config.membership().get_joint_config();
@@ -398,7 +405,12 @@ impl Inner {
             let responds = self.has_acknowledged(*id);
             let stays = members.get(id).is_some_and(|member| member.role.votes());
             let matched = replication.get(id).copied().flatten();
-            (responds, stays, matched.map(|at| at.index))
+            (
+                responds,
+                stays,
+                matched.map(|at| at.index),
+                !is_witness(members.get(id)),
+            )
         })
     }
 

@@ -6,6 +6,8 @@
 //! Duplicate requests are harmless: Raft messages are idempotent, and calls carry an id by which
 //! the receiver deduplicates them (`server.rs`).
 
+mod leader_placement;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

@@ -11,7 +11,8 @@ use crate::presence::types::{LeaseLapseProof, QuorumHeartbeat};
 
 /// Grace period for a node that other voters can reach but the leader cannot. The node cannot
 /// receive commands. Once the loss timeout and this period have passed, the leader therefore
-/// declares the node lost without the other voters' agreement.
+/// declares the node lost without the other voters' agreement. Each leader gets the whole period,
+/// so that it can first hand over to a voter that reaches the node.
 const UNREACHABLE_GRACE_MS: u64 = 15_000;
 
 /// How long a [`LeaseLapseProof`] stays valid. This exceeds the time between two lease snapshots.
@@ -248,7 +249,9 @@ impl Machine {
                     || detector.reported.get(&id).copied().is_some_and(is_lost)
                     || detector.powered_off.contains(&id)
                     || self.is_excluded(id)
-                    || now > self.lost_at(id, detector).plus(UNREACHABLE_GRACE_MS);
+                    || now
+                        > (self.lost_at(id, detector).max(detector.since))
+                            .plus(UNREACHABLE_GRACE_MS);
                 Some(if is_settled {
                     0
                 } else {

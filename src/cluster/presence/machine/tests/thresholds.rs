@@ -197,6 +197,17 @@ fn excluded_node_is_lost_despite_its_heartbeats_until_it_is_admitted_again() {
 }
 
 #[test]
+fn new_leader_has_time_to_hand_over_before_it_loses_a_node_that_others_hear() {
+    let mut w = settled();
+    w.cut.insert((2, 3));
+    w.run(30_000);
+    w.elect(2, 2, &[1, 2, 3]);
+    w.run(14_000);
+    let lost = Effect::Peer(NodeId(3), PeerState::Lost { heard: true });
+    assert_eq!(w.when(2, &lost), None);
+}
+
+#[test]
 fn a_power_report_shortens_the_wait_only_for_a_suspected_node() {
     let mut w = settled();
     w.step(1, Event::PoweredOff(NodeId(2)));
