@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use super::note::{BlockSyntaxError, SourceLocation};
 use super::{Source, draft::ImportBuilder};
+use crate::cib::config::options::{self, Kind};
 
 /// Maximum section nesting depth.
 const MAX_NESTING_DEPTH: usize = 16;
@@ -345,12 +346,22 @@ fn read_totem(
                     .with_hint("use for example token: 3000"));
                 };
                 let profile = profile_for_token(token_ms);
+                let timeout = loss_timeout_for_token(token_ms);
+                let option =
+                    timeout.map(|ms| format!("crm configure property node-loss-timeout={ms}ms"));
+                let tolerance = match (&option, timeout) {
+                    (Some(option), Some(ms)) if ms != token_ms => {
+                        format!("{option}, the nearest valid value")
+                    }
+                    (Some(option), _) => option.clone(),
+                    (None, _) => "the default node-loss-timeout of 5 s".to_owned(),
+                };
                 builder.note_converted(
                     &at,
                     what,
                     format!(
-                        "profile = \"{profile}\" in /etc/systole/systole.toml of each node (a \
-                         node failure is detected after {})",
+                        "{tolerance}, and profile = \"{profile}\" in /etc/systole/systole.toml of \
+                         each node (a node is suspected after {})",
                         detection_time(profile)
                     ),
                 );
@@ -358,6 +369,9 @@ fn read_totem(
                     builder.add_step(format!(
                         "profile = \"{profile}\" in /etc/systole/systole.toml of each node, or systole daemon --profile {profile}"
                     ));
+                }
+                if let Some(option) = option {
+                    builder.add_step(option);
                 }
             }
             "cluster_name" => {
@@ -443,6 +457,16 @@ fn profile_for_token(token_ms: u64) -> &'static str {
         0..=999 => "fast",
         1000..=5000 => "normal",
         _ => "wan",
+    }
+}
+
+/// Maps a token timeout to `node-loss-timeout`. The default tolerates whatever the tokens of the
+/// profile `normal` do.
+fn loss_timeout_for_token(token_ms: u64) -> Option<u64> {
+    let kind = options::find("node-loss-timeout").map(|option| option.kind);
+    match kind.filter(|_| profile_for_token(token_ms) != "normal") {
+        Some(Kind::DurationBetween(min, max)) => Some(token_ms.clamp(min, max)),
+        _ => None,
     }
 }
 

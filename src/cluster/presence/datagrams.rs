@@ -23,8 +23,8 @@ use super::driver::Tls;
 use super::types::Event;
 use crate::terms::NodeId;
 
-/// How long a session remains valid after its TLS connection closes. This exceeds the longest
-/// lease.
+/// How long a session remains valid after its TLS connection closes. After a longer outage, a new
+/// connection brings a new session.
 const SESSION_LINGER: Duration = Duration::from_secs(30);
 /// Maximum message size. Longer messages go over TCP only, so that no datagram is fragmented.
 const MAX_DATAGRAM_BYTES: usize = 1_200;

@@ -7,7 +7,7 @@ use prost::Message as _;
 use uuid::Uuid;
 
 use super::codec::{decode_voter_config_id, encode_voter_config_id};
-use super::quorum_lease::VoterRecord;
+use super::quorum_lease::{LONGEST_LEASE_MS, LeaseDurations, VoterRecord};
 use crate::files::{self, add_checksum, verify_checksum};
 use crate::wire::lease;
 
@@ -33,6 +33,21 @@ impl VoterRecordStore {
     /// Reads the previous daemon's voter record. If the record is missing or unreadable, the voter
     /// assumes the worst case.
     pub(super) fn read(&self) -> Option<VoterRecord> {
+        let worst = VoterRecord {
+            longest_ms: LeaseDurations::STANDARD.longest_recorded_ms,
+            settled: None,
+        };
+        let may_be_long = || self.long_marker().try_exists().unwrap_or(true);
+        self.read_record()
+            .or_else(|| may_be_long().then_some(worst))
+    }
+
+    /// The file that exists while the record exceeds the standard maximum, in case that is lost.
+    fn long_marker(&self) -> PathBuf {
+        self.path.with_extension("long")
+    }
+
+    fn read_record(&self) -> Option<VoterRecord> {
         let sealed = match std::fs::read(&self.path) {
             Ok(sealed) => sealed,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return None,
@@ -69,7 +84,15 @@ impl VoterRecordStore {
             settled: record.settled.map(encode_voter_config_id),
         };
         let sealed = add_checksum(&self.owner, &content.encode_to_vec());
-        files::replace(&self.path, &sealed)
+        if record.longest_ms > LONGEST_LEASE_MS {
+            files::replace(&self.long_marker(), &[])?;
+        }
+        files::replace(&self.path, &sealed)?;
+        if record.longest_ms <= LONGEST_LEASE_MS {
+            // A marker that stays only makes the worst case worse.
+            let _ = std::fs::remove_file(self.long_marker());
+        }
+        Ok(())
     }
 }
 
@@ -77,6 +100,23 @@ impl VoterRecordStore {
 mod tests {
     use super::*;
     use crate::presence::VoterConfigId;
+
+    #[test]
+    fn lost_record_of_long_promises_is_replaced_by_the_longest() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = VoterRecordStore::new(dir.path(), Uuid::from_u128(1));
+        for (longest_ms, assumed_ms) in [(30_200, Some(601_000)), (5_200, None)] {
+            let settled = None;
+            store
+                .write(VoterRecord {
+                    longest_ms,
+                    settled,
+                })
+                .unwrap();
+            std::fs::write(&store.path, "torn").unwrap();
+            assert_eq!(store.read().map(|it| it.longest_ms), assumed_ms);
+        }
+    }
 
     #[test]
     fn note_is_read_only_if_intact_and_owned() {

@@ -88,6 +88,7 @@ pub struct Machine {
     /// Whether quorum leases are in use. The leader then grants none itself.
     uses_quorum_leases: bool,
     quorum: QuorumLeaseState,
+    long_leases: long_leases::LongLeases,
     /// The loss timeout; 0 if a suspected node counts as lost at once.
     loss_ms: u64,
     startup: Startup,
@@ -167,6 +168,7 @@ impl Machine {
             longest_pause_ms: 0,
             uses_quorum_leases: false,
             quorum: QuorumLeaseState::new(),
+            long_leases: long_leases::LongLeases::default(),
             loss_ms: 0,
             startup: Startup::default(),
             lapsed_after: Mono(0),
@@ -363,7 +365,7 @@ impl Machine {
             lapses: self.lapse_proofs(now),
             unheard: self.unresponsive_nodes(now),
             longest_lease_ms: match self.uses_quorum_leases {
-                true => LeaseDurations::STANDARD.longest_ms,
+                true => (self.long_lease_ms()).unwrap_or(LeaseDurations::STANDARD.longest_ms),
                 false => self.timing.lease_ms,
             },
         }
@@ -621,6 +623,7 @@ impl Machine {
     fn advance(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.expire_unleased_incarnation(now);
         if self.uses_quorum_leases {
+            self.track_long_leases(now);
             self.run_failure_detector(now, effects);
             self.send_heartbeats(now, effects);
             effects.extend(self.quorum.next_record(now).map(Effect::Note));
@@ -840,6 +843,7 @@ fn majority_ack_time(
 }
 
 mod detector;
+mod long_leases;
 mod policy_reports;
 mod voter_leases;
 

@@ -11,6 +11,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::quorum_lease::LeaseDurations;
+
 /// The durations of the lease protocol and failure detector, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {
@@ -61,7 +63,8 @@ impl Timing {
     /// timeout.
     #[doc(hidden)]
     pub fn run_lease_ms(&self, loss_ms: u64) -> u64 {
-        let outlasting = (loss_ms + 2 * self.renew_ms).min(super::LONGEST_LEASE_MS);
+        let outlasting =
+            (loss_ms + 2 * self.renew_ms).min(LeaseDurations::STANDARD.longest_recorded_ms);
         self.lease_ms.max(outlasting)
     }
 

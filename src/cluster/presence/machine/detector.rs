@@ -434,7 +434,10 @@ impl Machine {
         }
         let others = self.members.iter().filter(|id| **id != self.me);
         let end = |id: NodeId| {
-            let promised = self.quorum.voter.granted_until(id);
+            // The other voters may already make long promises while this one does not.
+            let heard = self.quorum.last_heartbeat(id, self.quorum.tracking_since);
+            let long = self.long_lease_ms().map_or(Mono(0), |ms| heard.plus(ms));
+            let promised = self.quorum.voter.granted_until(id).max(long);
             let unheard = promised.max(now).plus(self.timing.suspect_ms);
             // On a slow link only an earlier proof exists, which may show a later promise.
             let detector = self.quorum.detector.as_ref();

@@ -401,6 +401,7 @@ impl Machine {
     /// promise length as that bound, for two reasons. The limit covers all recent requests. And a
     /// node requests a longer lease only after a configuration change that the leader knows of.
     pub(super) fn on_voters_changed(&mut self, now: Mono) {
+        self.long_leases.voters_changed_at = now;
         self.quorum.renewals.record_voter_change(now);
         if self.loss_ms == 0 {
             return self.quorum.refusals.record_voter_change(now);
@@ -418,10 +419,11 @@ impl Machine {
 
     /// Returns the lease length that this node requests.
     fn requested_lease_ms(&self) -> u64 {
+        let run_lease_ms = self.timing.run_lease_ms(self.loss_ms);
         match self.quorum.has_fence_device {
-            true => LeaseDurations::STANDARD.longest_ms,
+            true => run_lease_ms.max(LeaseDurations::STANDARD.longest_ms),
             false if seeded(Bug::ShortRunLease) => self.timing.lease_ms,
-            false => self.timing.run_lease_ms(self.loss_ms),
+            false => run_lease_ms,
         }
     }
 
@@ -467,7 +469,7 @@ impl Machine {
     ) {
         self.switch_to_quorum_leases(now);
         let voter_config = self.quorum.newest_voter_config();
-        let node = heartbeat.node;
+        let (node, wanted_ms) = (heartbeat.node, self.permitted_promise_ms(now, &heartbeat));
         // If this node's own heartbeat is due soon, send it now. This synchronizes the nodes, so
         // they wake less often.
         if self.next_heartbeat_at.since(now) * 2 <= self.heartbeat_interval_ms(self.me) {
@@ -549,9 +551,9 @@ impl Machine {
                 let voter_configs = (heartbeat.roll, voter_config);
                 self.quorum
                     .records
-                    .record_requested_length(now, node, heartbeat.wanted_ms);
+                    .record_requested_length(now, node, wanted_ms);
                 let voter = &mut self.quorum.voter;
-                response.promise_ms = voter.grant(now, node, heartbeat.wanted_ms, voter_configs);
+                response.promise_ms = voter.grant(now, node, wanted_ms, voter_configs);
             }
             if response.promise_ms > 0 {
                 tracker.renewed = now;
@@ -590,6 +592,7 @@ impl Machine {
 
     fn refuse(&mut self, now: Mono, node: NodeId) -> LeaseRefusal {
         let ends = self.quorum.voter.refuse(now, node);
+        let ends = ends.max(self.former_long_leases_end(now).unwrap_or_default());
         let advertised = self.quorum.peers.get(&node).and_then(|tracker| {
             tracker
                 .advertised
@@ -753,7 +756,7 @@ impl Machine {
                 drift_ms: self.timing.drift_ms,
                 stop_ms: self.timing.stop_deadline_ms,
                 suspect_ms: self.timing.suspect_ms,
-                loss_ms: self.loss_ms,
+                loss_ms: self.advertised_loss_ms(),
                 startup: self.startup,
             },
             ..leader_fields
@@ -774,11 +777,12 @@ impl Machine {
     /// Processes this node's heartbeat as its own voter.
     fn process_own_heartbeat(&mut self, now: Mono, heartbeat: &QuorumHeartbeat) {
         let voter_configs = (heartbeat.roll, self.quorum.newest_voter_config());
+        let wanted_ms = self.permitted_promise_ms(now, heartbeat);
         self.quorum
             .records
-            .record_requested_length(now, self.me, heartbeat.wanted_ms);
+            .record_requested_length(now, self.me, wanted_ms);
         let voter = &mut self.quorum.voter;
-        let ms = voter.grant(now, self.me, heartbeat.wanted_ms, voter_configs);
+        let ms = voter.grant(now, self.me, wanted_ms, voter_configs);
         self.quorum
             .holder
             .record_grant(self.me, heartbeat.number, now, ms);

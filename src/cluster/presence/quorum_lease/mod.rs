@@ -55,6 +55,9 @@
 //!   that does not get its first lease in time also ends.
 //! - *Promises of different lengths*: a voter records when its promises expire, not for which
 //!   incarnation or why it made them.
+//! - *Long promises.* A loss timeout above 9 s needs promises above the standard maximum. A voter
+//!   makes them only once its record covers them, and `machine/long_leases.rs` lengthens the wait
+//!   after a voter change.
 //! - *Clock drift* and late thread wake-ups: the leader adds the margin that the node itself
 //!   reported.
 
@@ -102,21 +105,24 @@ enum Past {
 /// Protocol constants shared by all voters and nodes. No later release may change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct LeaseDurations {
-    /// Maximum length of a promise. It is long enough to outlast a switch reboot or a storage
-    /// stall. Recovery without a fence device has to wait for this full length only after a voter
-    /// change.
+    /// Maximum length of a promise, unless the voter record allows more. It is long enough to
+    /// outlast a switch reboot or a storage stall. Recovery without a fence device has to wait for
+    /// this full length only after a voter change.
     pub(super) longest_ms: u64,
+    /// Maximum length that a voter record may allow.
+    pub(super) longest_recorded_ms: u64,
     /// Length of a refusal. The leader renews it several times within this period.
     pub(super) refusal_ms: u64,
 }
 
-/// Maximum lease length in a cluster that uses quorum leases.
+/// Maximum lease length in a cluster that uses quorum leases, unless its loss timeout needs more.
 pub const LONGEST_LEASE_MS: u64 = LeaseDurations::STANDARD.longest_ms;
 
 impl LeaseDurations {
     /// The values used by every cluster.
     pub(super) const STANDARD: Self = Self {
         longest_ms: 10_000,
+        longest_recorded_ms: 601_000,
         refusal_ms: 600,
     };
 }

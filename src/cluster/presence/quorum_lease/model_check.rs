@@ -24,6 +24,7 @@ use crate::terms::NodeId;
 const NOW: Mono = Mono(1_000);
 const LENGTHS: LeaseDurations = LeaseDurations {
     longest_ms: 2,
+    longest_recorded_ms: 2,
     refusal_ms: 2,
 };
 /// The node's stop deadline.

@@ -60,7 +60,7 @@ impl RefusalTracker {
     }
 
     /// Whether all leases that depend on former voters have ended.
-    pub(super) fn is_settled(&self, now: Mono) -> bool {
+    pub(crate) fn is_settled(&self, now: Mono) -> bool {
         self.former_until <= now || seeded(Bug::SettledTooSoon)
     }
 

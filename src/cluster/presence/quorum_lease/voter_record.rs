@@ -98,7 +98,7 @@ impl VoterRecordTracker {
             .values()
             .map(|(wanted_ms, _)| *wanted_ms)
             .max();
-        let Some(needed_ms) = requested.map(|ms| ms.min(lengths.longest_ms)) else {
+        let Some(needed_ms) = requested.map(|ms| ms.min(lengths.longest_recorded_ms)) else {
             return voter.limit_ms();
         };
         match voter.last_grant_expiry() > now.plus(needed_ms) && !seeded(Bug::ShorterTooSoon) {

@@ -513,7 +513,7 @@ pub const OPTIONS: &[ClusterOption] = &[
     ),
     without_default(option(
         "node-loss-timeout",
-        Kind::DurationBetween(200, 9_000),
+        Kind::DurationBetween(200, 600_000),
         "",
         Systole,
         "How long a node may be unresponsive before it is fenced or stops its resources; 5s if \

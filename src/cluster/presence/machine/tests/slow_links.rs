@@ -11,7 +11,7 @@ fn slow(nodes: &[u32], round_trip_ms: u64) -> World {
     w
 }
 
-fn lease_end(w: &World, id: u32) -> Option<Mono> {
+pub(super) fn lease_end(w: &World, id: u32) -> Option<Mono> {
     w.log.iter().find_map(|(_, by, effect)| match effect {
         Effect::LeaseLost(at) if *by == id => Some(*at),
         _ => None,
