@@ -152,9 +152,10 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         .spawn(move || {
             // The lease must be renewed even under high load.
             if let Err(e) = crate::process::set_realtime_priority() {
-                tracing::debug!(
+                tracing::warn!(
                     error = %e,
-                    "failed to enable realtime scheduling for the lease thread: {e}"
+                    "failed to enable real-time scheduling for the lease thread, so high load can \
+                     delay heartbeats: {e}; run `crm doctor`"
                 );
             }
             let runtime = match tokio::runtime::Builder::new_current_thread()
