@@ -27,7 +27,6 @@ use super::report_part;
 use super::shared::{RouterRequest, SharedState};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib, Command};
-use crate::node::devices;
 use crate::raft::Raft;
 use crate::rpc::{
     AccessGrant, AdminCall, AdminRequest, AdminResponse, AdminService, Caller, ChangeNotice,
@@ -289,15 +288,15 @@ impl Service {
                 .await?;
             return Ok(AdminResponse::Text(text));
         }
-        let common = self.common.handle(&caller, grant, &request).await;
+        let common = self.common.handle(&caller, grant, &request);
+        let common = match request {
+            AdminRequest::TwoNode { on: true } => self.enable_two_node_mode(common).await?,
+            _ => common.await,
+        };
         match (common, request) {
             (Some(AdminResponse::Status(mut status)), _) => {
                 self.add_to_status(&mut status);
                 Ok(AdminResponse::Status(status))
-            }
-            (Some(AdminResponse::Done), AdminRequest::TwoNode { on: true }) => {
-                self.await_two_node_mode().await?;
-                Ok(AdminResponse::Done)
             }
             (Some(response), _) => Ok(response),
             (None, AdminRequest::Shutdown) => {
@@ -517,7 +516,8 @@ impl Service {
             .any(|state| state.id == id.to_string() && state.is_active());
         // Without fencing, a node that the CIB shows as active may be down. If a lost node keeps
         // its resources, it stays active until an operator confirms that it is powered off.
-        let is_up = active && (devices::fencing_enabled(&cib) || self.raft.responds(id).await);
+        let fences = crate::clock::effective_options(&cib).fencing_enabled();
+        let is_up = active && (fences || self.raft.responds(id).await);
         if id == self.me || is_up {
             let why = format!(
                 "`{node}` is up, so it cannot be confirmed as powered off: its resources would \

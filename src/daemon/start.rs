@@ -206,7 +206,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
                 transition: before + 1,
                 series: Series::Error,
                 is_explained: false,
-                keep: crate::cib::config::options::integer(cib, Series::Error.option()),
+                keep: crate::clock::effective_options(cib).integer(Series::Error.option()),
                 outcome: 0,
             });
             resume_unwind(panic)
@@ -650,7 +650,7 @@ fn run_policy_engine(
             transition: before + 1,
             series,
             is_explained: outcome.facts.rscs.len() * outcome.facts.nodes.len() < MAX_EXPLAINED_SIZE,
-            keep: crate::cib::config::options::integer(cib, series.option()),
+            keep: crate::clock::effective_options(cib).integer(series.option()),
             outcome: fingerprint,
         });
     }

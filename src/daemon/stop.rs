@@ -24,11 +24,10 @@ pub(super) use tool::{DEFAULT_TIMEOUT, stop_daemon};
 pub(super) use unprobed::find_unprobed;
 
 use super::shared::{RouterRequest, SharedState};
-use crate::cib::config::options;
 use crate::cib::status::attribute;
 use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
 use crate::cib::{self, Cib};
-use crate::clock::{Mono, wall_s};
+use crate::clock::{Mono, effective_options, wall_s};
 use crate::coordinator::ownership;
 use crate::guard::GuardClient;
 use crate::policy::facts;
@@ -117,7 +116,7 @@ pub(super) async fn await_cluster_stop(raft: &Raft, me: NodeId, shared: &SharedS
 /// coordinator's permission to exit does not prove a cluster stop, since that permission may have
 /// been meant for the node's previous incarnation.
 fn is_cluster_stopping(cib: &Cib, me: NodeId) -> bool {
-    options::boolean(cib, "stop-all-resources") && has_shutdown_request(cib, me)
+    effective_options(cib).boolean("stop-all-resources") && has_shutdown_request(cib, me)
 }
 
 /// Whether the CIB has a shutdown request for this node.
@@ -380,7 +379,8 @@ impl GracefulShutdown<'_> {
             );
             let _ = self.router_requests.send(RouterRequest::ShutDownLocally);
         }
-        let escalation = options::duration_ms(&self.raft.local().cib, "shutdown-escalation");
+        let escalation =
+            effective_options(&self.raft.local().cib).duration_ms("shutdown-escalation");
         let timeout = escalation
             .filter(|ms| *ms > 0)
             .map_or(self.timeout, Duration::from_millis);

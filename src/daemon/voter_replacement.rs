@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use super::route::Router;
 use crate::cib::Cib;
-use crate::clock::Mono;
+use crate::clock::{self, Mono};
 use crate::coordinator::CommandAuthority;
-use crate::node::devices;
 use crate::presence::PeerState;
 use crate::raft::{ClusterChange, ObservedMember, next_voter_replacement};
-use crate::terms::{NodeId, span};
+use crate::terms::NodeId;
 use crate::xml::Element;
 
 /// Interval between checks, in milliseconds; long enough for a role change to complete.
@@ -28,8 +27,7 @@ impl Router {
             return;
         }
         self.voter_check_at = now.plus(CHECK_INTERVAL_MS);
-        let delay = devices::read_cluster_option(self.node.cib(), &[DELAY_OPTION]);
-        let delay_ms = span::ms_or_zero(Some(delay.as_deref().unwrap_or("10min")));
+        let delay_ms = clock::effective_options(self.node.cib()).span_ms(DELAY_OPTION);
         let state = self.raft.local();
         let voters: BTreeSet<NodeId> = state
             .members

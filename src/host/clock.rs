@@ -98,6 +98,12 @@ pub fn input_at(now_s: i64) -> policy::Input {
     }
 }
 
+/// Returns the cluster options that are in effect now.
+#[doc(hidden)]
+pub fn effective_options(cib: &systole_core::cib::Cib) -> policy::EffectiveOptions {
+    policy::EffectiveOptions::evaluate(cib, &input_at(wall_s()))
+}
+
 /// Milliseconds since 1970, for logs and timelines.
 pub fn wall_ms() -> i64 {
     let t = clock_gettime(ClockId::Realtime);

@@ -2,7 +2,6 @@
 //! elsewhere. // ARCHITECTURE.md, promise 2
 
 use crate::cib::Cib;
-use crate::cib::config::options;
 use crate::coordinator;
 use crate::fencer::{Device, SBD_AGENT, WATCHDOG_AGENT};
 use crate::policy::NodeIdx;
@@ -32,6 +31,8 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
     let nodes = nodes.map(|at| &facts.nodes[*at]);
     // ACLs may hide the options from this user.
     let options = cib.section("crm_config");
+    let effective =
+        crate::policy::EffectiveOptions::evaluate(cib, &crate::clock::input_at(facts.now_s));
     nodes
         .map(|node| {
             let name = node.name.as_str();
@@ -48,7 +49,7 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
             } else if facts.options.fencing_enabled {
                 let sbd_disks = state.and_then(coordinator::watched_sbd_disks);
                 let monitors_slot = sbd_disks.is_some_and(|(_, disks)| !disks.is_empty());
-                protection_with_fencing(cib, name, &devices, watchdog_ms, monitors_slot)
+                protection_with_fencing(cib, &effective, name, &devices, watchdog_ms, monitors_slot)
             } else if keeps_running {
                 let why =
                     "no-quorum-policy lets it keep running without quorum, and nothing can stop it";
@@ -100,6 +101,7 @@ fn describe_watchdog(ms: u64) -> String {
 
 fn protection_with_fencing(
     cib: &Cib,
+    options: &crate::policy::EffectiveOptions,
     name: &str,
     devices: &[FenceDevice],
     watchdog_ms: u64,
@@ -113,7 +115,7 @@ fn protection_with_fencing(
     if !capable.is_empty() {
         return ("fencing", format!("fenced by {}", capable.join(", ")));
     }
-    let timeout = options::value(cib, "stonith-watchdog-timeout").unwrap_or("0");
+    let timeout = options.value("fencing-watchdog-timeout").unwrap_or("0");
     let is_enabled = timeout.trim_start().starts_with('-') || span::ms_or_zero(Some(timeout)) > 0;
     let states = cib.status().into_iter().flat_map(Element::children);
     let mut own = states.filter(|state| state.get("uname") == Some(name));

@@ -24,9 +24,9 @@ pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), 
         let mut known = options::OPTIONS.iter();
         return known.try_for_each(|option| shell.print_line(option.name));
     }
-    let cib = Cib::new(shell.session()?.changed());
+    let effective = crate::clock::effective_options(&Cib::new(shell.session()?.changed()));
     for name in names {
-        let value = options::value(&cib, name).ok_or_else(|| {
+        let value = effective.value(name).ok_or_else(|| {
             let is_known = options::find(name).is_some();
             let text = match is_known {
                 true => format!("{name} is not set and has no default"),
@@ -42,8 +42,8 @@ pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), 
 
 /// Implements `get_property --true`: prints any spelling of a boolean as `true` or `false`.
 pub(super) fn test_property(shell: &mut Shell, name: &str) -> Result<(), Failure> {
-    let cib = Cib::new(shell.session()?.changed());
-    shell.print_line(&crate::terms::text::is_true(options::value(&cib, name)).to_string())
+    let effective = crate::clock::effective_options(&Cib::new(shell.session()?.changed()));
+    shell.print_line(&crate::terms::text::is_true(effective.value(name)).to_string())
 }
 
 /// Edits the pending configuration as an XML tree.

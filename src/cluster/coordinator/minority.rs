@@ -2,6 +2,7 @@
 //! engine then applies `no-quorum-policy` to the local resources. // ARCHITECTURE.md, promise 5
 
 use crate::cib::Cib;
+use crate::policy::EffectiveOptions;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
@@ -27,13 +28,8 @@ pub fn isolated_cib(cib: &Cib, me: NodeId) -> Cib {
 /// Returns the policy engine's input on an isolated node. If the node must stop its resources, all
 /// other nodes appear as cleanly shut down. Otherwise a local stop could be ordered after a stop on
 /// an unreachable node, and would never run.
-pub(super) fn isolated_planning_input(cib: &Cib, me: NodeId) -> Cib {
-    let mut options = (cib.section("crm_config").into_iter()).flat_map(Element::descendants);
-    let may_start_resources = options.any(|pair| {
-        let value = pair.get("value").unwrap_or_default().to_ascii_lowercase();
-        pair.get("name") == Some("no-quorum-policy") && matches!(&*value, "ignore" | "freeze")
-    });
-    if may_start_resources {
+pub(super) fn isolated_planning_input(cib: &Cib, options: &EffectiveOptions, me: NodeId) -> Cib {
+    if options.tolerates_quorum_loss() {
         return cib.clone();
     }
     let (mut root, me) = (cib.root().clone(), me.to_string());
@@ -55,11 +51,17 @@ pub fn with_all_resources_stopped(cib: &Cib) -> Cib {
     let set = Element::new("cluster_property_set")
         .with("id", "leaving")
         .with_child(option);
-    crate::cib::apply(
-        cib,
-        &crate::cib::Command::modify("crm_config", set).or_create(),
-    )
-    .cib
+    let mut root = cib.root().clone();
+    let crm_config = root
+        .child_or_new("configuration")
+        .child_or_new("crm_config");
+    // Another set could take precedence.
+    crm_config.retain_children(|it| it.id() != set.id());
+    for other in crm_config.children_mut() {
+        other.retain_children(|pair| pair.get("name") != Some("stop-all-resources"));
+    }
+    let command = crate::cib::Command::modify("crm_config", set).or_create();
+    crate::cib::apply(&Cib::new(root), &command).cib
 }
 
 /// Returns the CIB that the majority would see if this node were lost unexpectedly.
@@ -138,7 +140,11 @@ mod tests {
                 .any(|it| it.describe() == "base_stop_0 on h1")
         };
         assert!(!stops_base(&isolated));
-        assert!(stops_base(&isolated_planning_input(&isolated, NodeId(1))));
+        assert!(stops_base(&isolated_planning_input(
+            &isolated,
+            &EffectiveOptions::default(),
+            NodeId(1)
+        )));
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Conversions between the types of the node's components. Pure, and shared by the daemon and the
 //! simulation so that both run the same code.
 
-use super::devices;
 use crate::cib::Cib;
 use crate::coordinator::{self, FencingFailureReason, PeerLiveness};
 use crate::executor::{self, PendingWriteMode};
 use crate::fencer;
 use crate::graph::Task;
+use crate::policy::EffectiveOptions;
 use crate::presence::{LeaseSnapshot, PeerState, Startup};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName, Term, TransitionKey, Verb};
@@ -32,15 +32,19 @@ pub(crate) fn startup_event(id: NodeId, Startup { boot, resumed }: Startup) -> c
 
 /// Whether resources keep running without a lease. The CIB must allow it, and the leader must have
 /// known about that setting when it granted the lease (`may_keep`).
-pub(crate) fn keeps_running_without_lease(cib: &Cib, may_keep: bool) -> bool {
-    may_keep && devices::runs_without_quorum(cib)
+pub(crate) fn keeps_running_without_lease(options: &EffectiveOptions, may_keep: bool) -> bool {
+    may_keep && options.runs_without_quorum()
 }
 
 /// Returns this node's lease-expiry policy for the leader. The guard process must receive the
 /// policy before the leader does.
-pub(crate) fn lease_expiry_policy(cib: &Cib, watchdog_ms: u64, disks: Disks) -> LeaseExpiryPolicy {
+pub(crate) fn lease_expiry_policy(
+    options: &EffectiveOptions,
+    watchdog_ms: u64,
+    disks: Disks,
+) -> LeaseExpiryPolicy {
     LeaseExpiryPolicy {
-        lets_go: !devices::runs_without_quorum(cib),
+        lets_go: !options.runs_without_quorum(),
         watchdog_ms,
         disks,
     }
@@ -61,9 +65,14 @@ pub fn has_joined(cib: &Cib, me: NodeId, incarnation: Option<u64>) -> bool {
 
 /// Returns the overlay: the local CIB of a node without quorum. The node's resources keep running
 /// only if the leader expects them to (`may_keep`).
-pub(crate) fn no_quorum_overlay(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
+pub(crate) fn no_quorum_overlay(
+    cib: &Cib,
+    options: &EffectiveOptions,
+    me: NodeId,
+    may_keep: bool,
+) -> Cib {
     let overlay = coordinator::isolated_cib(cib, me);
-    if devices::runs_without_quorum(cib) && !may_keep {
+    if options.runs_without_quorum() && !may_keep {
         coordinator::with_all_resources_stopped(&overlay)
     } else {
         overlay

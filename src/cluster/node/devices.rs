@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::cib::Cib;
+use crate::cib::config::options;
 use crate::coordinator;
 use crate::executor::{self, DeviceTask, RunId};
 use crate::fencer::{self, Device, DeviceCall, DeviceVerb, Failure, Level, LevelTarget};
-use crate::policy;
-use crate::terms::{Disks, ExecStatus, NodeName, OcfExit, Verb, span, text};
+use crate::policy::{self, EffectiveOptions};
+use crate::terms::{Disks, ExecStatus, NodeName, OcfExit, Verb, span};
 use crate::xml::Element;
 
 /// Returns the devices, levels and node attributes for this node's fencer. // rules/cluster §16.1
@@ -21,7 +22,7 @@ pub(crate) fn fencer_config_event(
     // The built-in watchdog device has no agent: nodes reset themselves. // rules/cluster §16.9
     let (built_in, devices): (Vec<Device>, Vec<Device>) =
         devices.partition(|device: &Device| device.agent == fencer::WATCHDOG_AGENT);
-    let mut watchdogs = watchdog_deadlines(cib, lease_ms);
+    let mut watchdogs = watchdog_deadlines(cib, &EffectiveOptions::evaluate(cib, input), lease_ms);
     if let Some(device) = built_in.first() {
         let targets = device.fixed_targets();
         let listed = |name: &NodeName| {
@@ -95,12 +96,14 @@ pub(crate) fn can_be_fenced_by_peer<'a>(
 /// // rules/cluster §16.9; rules/safety §2
 pub(crate) fn watchdog_deadlines(
     cib: &Cib,
+    options: &EffectiveOptions,
     lease_ms: impl Fn(&NodeName) -> u64,
 ) -> BTreeMap<NodeName, u64> {
-    let names = ["fencing-watchdog-timeout", "stonith-watchdog-timeout"];
-    let text = read_cluster_option(cib, &names).unwrap_or_default();
+    let text = options
+        .value("fencing-watchdog-timeout")
+        .unwrap_or_default();
     let doubles_timeout = text.trim_start().starts_with('-');
-    let configured_ms = span::ms_or_zero(Some(&text));
+    let configured_ms = span::ms_or_zero(Some(text));
     if !doubles_timeout && configured_ms == 0 {
         return BTreeMap::new();
     }
@@ -182,27 +185,16 @@ fn read_nvpairs(element: &Element, tag: &str) -> BTreeMap<String, String> {
     all
 }
 
-/// Whether fencing is enabled. // rules/cluster §16
+/// Whether fencing is enabled, ignoring sets with a rule. A node acts on [`EffectiveOptions`].
 pub fn fencing_enabled(cib: &Cib) -> bool {
-    let value = read_cluster_option(cib, &["fencing-enabled", "stonith-enabled"]);
-    value.as_deref().and_then(text::boolean).unwrap_or(true)
+    options::boolean(cib, "fencing-enabled")
 }
 
+/// Returns the first of these options that is set, ignoring sets with a rule. A node acts on
+/// [`EffectiveOptions`].
 pub fn read_cluster_option(cib: &Cib, names: &[&str]) -> Option<String> {
-    cib.section("crm_config")?
-        .children_named("cluster_property_set")
-        .flat_map(|set| set.children_named("nvpair"))
-        .find(|p| p.get("name").is_some_and(|n| names.contains(&n)))
-        .and_then(|p| p.get("value"))
-        .map(str::to_owned)
-}
-
-/// Whether resources keep running when quorum is lost.
-pub(crate) fn runs_without_quorum(cib: &Cib) -> bool {
-    let policy = read_cluster_option(cib, &["no-quorum-policy"]);
-    let maintenance = read_cluster_option(cib, &["maintenance-mode"]);
-    let policy = policy.unwrap_or_default().to_ascii_lowercase();
-    matches!(policy.as_str(), "ignore" | "freeze") || text::is_true(maintenance.as_deref())
+    let value = names.iter().find_map(|name| options::configured(cib, name));
+    value.map(str::to_owned)
 }
 
 /// Converts a start, stop or monitor of a fence device into a fencer event.

@@ -13,6 +13,7 @@ mod dispatch;
 mod lease;
 mod short_lease;
 mod takeover;
+mod two_node;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +28,7 @@ use crate::coordinator::{self, CommandAuthority};
 use crate::degradation::{self, Degradation};
 use crate::executor;
 use crate::fencer;
+use crate::policy::EffectiveOptions;
 use crate::presence::{self, PeerState};
 use crate::raft::Leadership;
 use crate::seeded::{Bug, seeded};
@@ -46,6 +48,8 @@ pub struct Machine {
     /// The CIB as this node sees it: the replicated one, or the overlay while it acts without
     /// quorum.
     cib: Cib,
+    /// The cluster options in effect; see [`Self::update_options`].
+    options: EffectiveOptions,
     /// Whether `cib` is the overlay.
     uses_overlay: bool,
     /// The log index up to which `cib` includes replicated changes.
@@ -108,6 +112,7 @@ impl Machine {
             members: Vec::new(),
             authority: CommandAuthority::None,
             cib,
+            options: EffectiveOptions::default(),
             uses_overlay: false,
             index,
             unacknowledged_authorities: 0,
@@ -171,6 +176,9 @@ impl Machine {
     /// Handles one event and appends the resulting effects to `effects`, in the order in which they
     /// must be performed.
     pub fn step(&mut self, now: &Now, event: Event, effects: &mut Vec<Effect>) {
+        if self.update_options(now) {
+            self.apply_cib(now, true, effects);
+        }
         match event {
             Event::Began => self.on_start(now, effects),
             Event::Members(members) => self.on_members_changed(now, members, effects),
@@ -243,8 +251,19 @@ impl Machine {
         self.update_authority(now, effects);
     }
 
+    /// Evaluates the cluster options if they may have changed, and returns whether they have. A
+    /// node without quorum keeps those under which it lost its lease, because the majority relies
+    /// on what it declared then.
+    fn update_options(&mut self, now: &Now) -> bool {
+        !self.uses_overlay && self.options.update(&self.cib, &now.policy_input())
+    }
+
+    fn watchdog_deadlines(&self) -> BTreeMap<NodeName, u64> {
+        devices::watchdog_deadlines(&self.cib, &self.options, self.remaining_lease_lookup(None))
+    }
+
     fn on_start(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        self.watchdogs = devices::watchdog_deadlines(&self.cib, self.remaining_lease_lookup(None));
+        self.watchdogs = self.watchdog_deadlines();
         self.slots = devices::sbd_slots(&self.cib);
         self.check_fence_devices(now);
         self.publish_expiry_policy(now, effects);
@@ -337,11 +356,20 @@ impl Machine {
         effects.push(Effect::Coordinator(changed));
         if config_changed {
             effects.push(Effect::Configured(self.cib.clone()));
+            self.update_options(now);
+        }
+        self.apply_cib(now, config_changed, effects);
+        effects.push(Effect::Shown(self.cib.clone()));
+    }
+
+    /// Passes on to the components what follows from the CIB and the options.
+    fn apply_cib(&mut self, now: &Now, config_changed: bool, effects: &mut Vec<Effect>) {
+        if config_changed {
             self.check_fence_devices(now);
             self.publish_expiry_policy(now, effects);
             self.update_takeover_config(now, true, effects);
         }
-        let watchdogs = devices::watchdog_deadlines(&self.cib, self.remaining_lease_lookup(None));
+        let watchdogs = self.watchdog_deadlines();
         let slots = devices::sbd_slots(&self.cib);
         if config_changed || watchdogs != self.watchdogs || slots != self.slots {
             self.watchdogs = watchdogs;
@@ -349,7 +377,6 @@ impl Machine {
             self.configure_fencer(now, effects);
         }
         self.report_renewing_nodes(effects);
-        effects.push(Effect::Shown(self.cib.clone()));
     }
 
     /// Returns a function that maps a fencing target to the time for which the target may still
@@ -378,7 +405,7 @@ impl Machine {
     fn check_fence_devices(&mut self, now: &Now) {
         let me = &self.settings.name;
         let others = self.members.iter().map(|m| &m.name).filter(|n| *n != me);
-        self.has_device = devices::fencing_enabled(&self.cib)
+        self.has_device = self.options.fencing_enabled()
             && devices::can_be_fenced_by_peer(&self.cib, me, others, &now.policy_input());
     }
 
@@ -448,7 +475,8 @@ impl Machine {
             let me = self.settings.me;
             let has_joined = convert::has_joined(&now.cib, me, self.authority_inputs.incarnation);
             let may_keep = now.presence.may_keep && has_joined;
-            self.cib = convert::no_quorum_overlay(&now.cib, me, may_keep);
+            self.options.update(&now.cib, &now.policy_input());
+            self.cib = convert::no_quorum_overlay(&now.cib, &self.options, me, may_keep);
             if self.authority_inputs.leaving_without_cluster {
                 self.cib = coordinator::with_all_resources_stopped(&self.cib);
             }
@@ -458,6 +486,9 @@ impl Machine {
             self.uses_overlay = false;
             self.index = now.index;
             self.cib = now.cib.clone();
+            if self.update_options(now) {
+                self.apply_cib(now, true, effects);
+            }
             self.publish_expiry_policy(now, effects);
             self.update_takeover_config(now, true, effects);
             self.on_ownership_changed();

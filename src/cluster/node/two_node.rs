@@ -11,8 +11,6 @@ use crate::raft::TwoNodePhase as Phase;
 use crate::terms::{NodeId, NodeName};
 use crate::xml::Element;
 
-use super::devices;
-
 /// The client name that Raft uses with the fencer.
 const RAFT_FENCING_CLIENT: &str = "two-node";
 /// Fencing delay in milliseconds that lets the former leader win a fence race, unless the
@@ -41,7 +39,7 @@ pub(crate) fn build_fence_request(
     let meta = |name| fence_action.and_then(|action| action.meta(name));
     let action = fence_action.and_then(|action| action.fencing_op());
     let delay_ms = match crate::terms::span::ms_or_zero(meta("priority_fencing_delay")) {
-        0 if peer_was_leader && !has_fence_race_delays(cib) => HEAD_START_MS,
+        0 if peer_was_leader && !has_fence_race_delays(cib, input) => HEAD_START_MS,
         ms => ms,
     };
     fencer::Request {
@@ -64,13 +62,13 @@ pub(crate) fn build_fence_request(
 }
 
 /// Whether the configuration sets delays that decide a fence race. // rules/cluster §16.4
-fn has_fence_race_delays(cib: &Cib) -> bool {
-    let by_priority = devices::read_cluster_option(cib, &["priority-fencing-delay"]);
+fn has_fence_race_delays(cib: &Cib, input: &policy::Input) -> bool {
+    let options = policy::EffectiveOptions::evaluate(cib, input);
     let is_delay_param = |pair: &Element| {
         let name = pair.get("name").unwrap_or_default();
         matches!(name, "pcmk_delay_base" | "pcmk_delay_max")
     };
-    crate::terms::span::ms_or_zero(by_priority.as_deref()) > 0
+    options.span_ms("priority-fencing-delay") > 0
         || cib
             .section("resources")
             .into_iter()

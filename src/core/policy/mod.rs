@@ -34,6 +34,8 @@ mod sets;
 mod task;
 
 pub use devices::{FenceDevice, fence_devices};
+#[doc(hidden)]
+pub use facts::effective_options::EffectiveOptions;
 pub use facts::rules::{DateVerdict, evaluate_date};
 pub use facts::{AUTHKEY, SchedulerCache};
 pub use index::{ColIdx, IdxVec, NodeIdx, RscIdx};

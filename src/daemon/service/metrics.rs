@@ -39,8 +39,10 @@ impl Service {
         ] {
             queues.add(&[("queue", queue)], waiting as f64);
         }
+        let options = crate::clock::effective_options(&cib);
         let lease_ms = match state.level() >= crate::raft::Level::OWNERSHIP {
-            true => (self.timing).run_lease_ms(crate::node::loss_timeout_ms(&cib, &self.timing)),
+            true => (self.timing)
+                .run_lease_ms(crate::node::loss_timeout_ms(options.as_cib(), &self.timing)),
             false => self.timing.lease_ms,
         };
         let mut families = counts::read();

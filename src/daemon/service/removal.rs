@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::Service;
 use crate::cib::status::node_state::NodeState;
-use crate::node::devices;
 use crate::outcome::{Failure, write_failure};
 use crate::raft::{Raft, State};
 use crate::seeded::{Bug, seeded};
@@ -101,7 +100,7 @@ fn is_released(state: &State, id: NodeId) -> bool {
     // has expired.
     let down = entry.map(NodeState::read).is_none_or(|entry| {
         entry.expected.as_deref() == Some("down")
-            || !(entry.is_active() || devices::fencing_enabled(&state.cib))
+            || !(entry.is_active() || clock::effective_options(&state.cib).fencing_enabled())
     });
     down && !state.owns_resources(id)
 }

@@ -377,10 +377,8 @@ impl CoordinatorMachine {
                 let attempts = self.fencing_failures.entry(node.name.clone()).or_insert(0);
                 *attempts += 1;
                 let attempts = *attempts;
-                let limit = self
-                    .cluster_option(&["fencing-max-attempts", "stonith-max-attempts"])
-                    .and_then(|v| v.parse().ok())
-                    .unwrap_or(10);
+                let limit = self.options().integer("fencing-max-attempts");
+                let limit = u32::try_from(limit).unwrap_or(10);
                 let attempts_exhausted = attempts >= limit;
                 if attempts_exhausted && matches!(failure, FencingFailureReason::Failed(_)) {
                     // Schedule a retry: a busy or unreachable device may recover without the

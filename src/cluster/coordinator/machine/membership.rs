@@ -3,6 +3,7 @@
 use super::*;
 use crate::cib::status::node_state::never_started_command;
 use crate::coordinator::ownership;
+use crate::policy::{EffectiveOptions, Input};
 use crate::seeded::{Bug, seeded};
 
 impl CoordinatorMachine {
@@ -562,15 +563,16 @@ impl CoordinatorMachine {
             .collect();
         let any_watchdog = expiry_policies.iter().flatten().any(|p| p.watchdog_ms > 0);
         let all_known = expiry_policies.iter().all(Option::is_some);
-        let current_value = self.cluster_option(&["have-watchdog"]);
-        let is_true = crate::terms::text::is_true(current_value.as_deref());
+        // Not the effective value: if another set overrode this write, it would repeat forever.
+        let (set, pair) = self.option_ids("have-watchdog");
+        let recorded = (self.cib.section("crm_config")).and_then(|it| it.find_id(&pair));
+        let is_true = crate::terms::text::is_true(recorded.and_then(|it| it.get("value")));
         if any_watchdog == is_true
             || (!any_watchdog && !all_known)
             || self.writes.values().any(|p| *p == WritePurpose::Watchdog)
         {
             return;
         }
-        let (set, pair) = self.option_ids("have-watchdog");
         let pair = crate::xml::Element::new("nvpair")
             .with("id", pair)
             .with("name", "have-watchdog")
@@ -598,30 +600,27 @@ impl CoordinatorMachine {
     }
 
     pub(super) fn loss_proof(&self) -> LossProof {
-        let option = |names: &[&str]| self.cluster_option(names);
-        let enabled = option(&["fencing-enabled", "stonith-enabled"]);
-        let enabled = enabled.as_deref().and_then(crate::terms::text::boolean);
-        let policy = option(&["no-quorum-policy"]).unwrap_or_default();
-        join::cluster_loss_proof(enabled.unwrap_or(true), &policy.to_ascii_lowercase())
+        let options = self.options();
+        let policy = options.value("no-quorum-policy").unwrap_or_default();
+        join::cluster_loss_proof(options.fencing_enabled(), &policy.to_ascii_lowercase())
     }
 
-    /// Returns a cluster option from the first set that defines it. Rules are not evaluated.
+    /// Returns the cluster options in effect.
+    pub(super) fn options(&self) -> EffectiveOptions {
+        EffectiveOptions::evaluate(&self.cib, &Input::at(self.now_s))
+    }
+
+    /// Returns the effective value of the first of these options that has one.
     pub(super) fn cluster_option(&self, names: &[&str]) -> Option<String> {
-        self.cib
-            .section("crm_config")?
-            .children()
-            .flat_map(|set| set.children())
-            .find(|pair| {
-                pair.tag() == "nvpair" && pair.get("name").is_some_and(|n| names.contains(&n))
-            })
-            .and_then(|pair| pair.get("value"))
-            .map(str::to_owned)
+        let options = self.options();
+        let value = names.iter().find_map(|name| options.value(name));
+        value.map(str::to_owned)
     }
 
     /// Returns the end of the startup grace period. Until then, a node that has never been seen is
     /// not considered lost.
     pub(super) fn startup_grace_deadline(&self) -> Option<Mono> {
-        let deadtime_ms = options::duration_ms(&self.cib, "dc-deadtime").unwrap_or(0);
+        let deadtime_ms = self.options().duration_ms("dc-deadtime").unwrap_or(0);
         let grace_ms = self.settings.startup_grace_ms.max(deadtime_ms);
         self.started.map(|started| started.plus(grace_ms))
     }

@@ -140,7 +140,7 @@ impl CoordinatorMachine {
     /// because the start of a resource whose state is unknown waits for the fencing.
     pub(super) fn planning_input(&self) -> Cib {
         if matches!(self.authority, CommandAuthority::Alone(_)) {
-            return minority::isolated_planning_input(&self.cib, self.settings.me);
+            return minority::isolated_planning_input(&self.cib, &self.options(), self.settings.me);
         }
         if self.evicted.is_empty() {
             return degraded::with_bans(self.cib.clone());

@@ -15,7 +15,7 @@ use crate::clock::Mono;
 use crate::coordinator::{self, CommandAuthority, WriteId, ownership};
 use crate::node::stop_plan::StopPlanner;
 use crate::node::stop_rules::{LocalResources, NodeProtection, StopRules};
-use crate::node::{claims, convert, devices};
+use crate::node::{claims, convert};
 use crate::presence::{self, PeerState, ShortLease, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
 use crate::{executor, fencer};
@@ -129,7 +129,7 @@ impl Machine {
         if self.uses_overlay && takeover.rules_inputs.is_some() {
             return;
         }
-        let loss_ms = loss_timeout_ms(&self.cib, &timing);
+        let loss_ms = loss_timeout_ms(self.options.as_cib(), &timing);
         if std::mem::replace(&mut takeover.loss_ms, loss_ms) != loss_ms {
             self.authority_inputs.first_lease_timeout_ms =
                 timing.run_lease_ms(loss_ms) + 2 * timing.suspect_ms;
@@ -142,12 +142,11 @@ impl Machine {
         // A new daemon needs the profile's short lease until its renewals have begun.
         let may_shorten =
             takeover.has_gate && takeover.planner.has_caught_up && !takeover.is_reloading;
-        let gated_ms = address_lease_ms(&self.cib, &timing).filter(|_| may_shorten);
+        let gated_ms = address_lease_ms(self.options.as_cib(), &timing).filter(|_| may_shorten);
         let short_ms = gated_ms.unwrap_or(timing.lease_ms);
         // The gate is set up only for a plan that has a short lease.
-        let is_wanted = address_lease_ms(&self.cib, &timing).is_some()
-            || !devices::fencing_enabled(&self.cib)
-                && timing.run_lease_ms(loss_ms) > timing.lease_ms;
+        let is_wanted = address_lease_ms(self.options.as_cib(), &timing).is_some()
+            || !self.options.fencing_enabled() && timing.run_lease_ms(loss_ms) > timing.lease_ms;
         let protection = NodeProtection {
             has_device: self.has_fence_protection || is_two_node,
             short_lease_ms: (is_wanted && !is_two_node).then_some(short_ms),
@@ -337,7 +336,7 @@ impl Machine {
 
     /// Asks the power devices about suspected nodes; the fencer limits the rate.
     pub(super) fn query_power(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        if self.takeover.is_none() || !devices::fencing_enabled(&self.cib) {
+        if self.takeover.is_none() || !self.options.fencing_enabled() {
             return;
         }
         let peers = now.presence.peers.iter();

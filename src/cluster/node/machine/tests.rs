@@ -423,3 +423,20 @@ fn late_barrier_of_an_earlier_term_does_not_depose_the_coordinator() {
     node.step(Event::CaughtUp(Term(2)));
     assert_eq!(node.machine.authority(), CommandAuthority::Leader(Term(4)));
 }
+
+#[test]
+fn lease_expiry_policy_follows_a_date_rule() {
+    let mut node = Node::new().with_lease();
+    let window = r#"</cluster_property_set><cluster_property_set id="window"><rule id="r">
+        <date_expression id="d" operation="in_range" start="2030-01-01" end="2030-01-02"/></rule>
+        <nvpair id="m" name="maintenance-mode" value="true"/>"#;
+    node.step(Event::Changed(11, cib(window)));
+    let start_s = 1_893_456_000;
+    let stops = [-1, 1, 90_000].map(|offset_s| {
+        node.now.wall_s = start_s + offset_s;
+        let (active, busy) = (true, false);
+        node.step(Event::Tick { active, busy });
+        node.machine.published_policy.map(|it| it.lets_go)
+    });
+    assert_eq!(stops, [true, false, true].map(Some));
+}

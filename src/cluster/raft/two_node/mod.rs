@@ -16,6 +16,8 @@ mod model_check;
 
 pub use machine::{Machine, next_term};
 pub(crate) use preconditions::check_preconditions;
+#[doc(hidden)]
+pub use preconditions::{fencing_disabled_message, is_first_fencing_option_on};
 pub use types::{
     Effect, Event, Hello, LogPosition, PeerDownProof, ReportedState, TwoNodeRecord, VotingStatus,
 };

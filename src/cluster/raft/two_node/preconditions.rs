@@ -29,13 +29,8 @@ pub(crate) fn check_preconditions<'a>(
             witness.name
         ));
     }
-    let enabled = read_cluster_option(cib, &["fencing-enabled", "stonith-enabled"])
-        .is_none_or(|value| !matches!(value, "false" | "no" | "off" | "0" | "n"));
-    if !enabled {
-        return Err(format!(
-            "fencing is off (`stonith-enabled=false`). Two-node mode needs it, because a node \
-             cannot tell a dead peer from an unreachable one. Enable fencing, or {ADD_WITNESS_HINT}"
-        ));
+    if !is_first_fencing_option_on(cib) {
+        return Err(fencing_disabled_message());
     }
     if !has_fence_device(cib) {
         return Err(format!(
@@ -55,10 +50,23 @@ fn has_fence_device(cib: &Cib) -> bool {
         .any(|e| e.is("primitive") && e.get("class") == Some("stonith"))
 }
 
-fn read_cluster_option<'a>(cib: &'a Cib, names: &[&str]) -> Option<&'a str> {
-    cib.section("crm_config")?
-        .children_named("cluster_property_set")
+/// Explains why two-node mode cannot be enabled without fencing.
+pub fn fencing_disabled_message() -> String {
+    format!(
+        "fencing is off (`stonith-enabled=false`). Two-node mode needs it, because a node cannot \
+         tell a dead peer from an unreachable one. Enable fencing, or {ADD_WITNESS_HINT}"
+    )
+}
+
+/// Whether the first fencing option in the document, if any, is on. This is not the effective
+/// value. It decides the outcome of a log entry, so it must be the same in every release and at
+/// any time. The daemon checks the effective value before it proposes the entry.
+pub fn is_first_fencing_option_on(cib: &Cib) -> bool {
+    let sections = cib.section("crm_config").into_iter();
+    sections
+        .flat_map(|it| it.children_named("cluster_property_set"))
         .flat_map(|set| set.children_named("nvpair"))
-        .find(|pair| pair.get("name").is_some_and(|name| names.contains(&name)))
+        .find(|it| matches!(it.get("name"), Some("fencing-enabled" | "stonith-enabled")))
         .and_then(|pair| pair.get("value"))
+        .is_none_or(|value| !matches!(value, "false" | "no" | "off" | "0" | "n"))
 }

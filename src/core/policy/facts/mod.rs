@@ -12,6 +12,7 @@ mod clone;
 mod counts;
 pub mod digest;
 pub(super) mod document;
+pub(super) mod effective_options;
 pub mod failcount;
 mod failure;
 mod fencing;

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use super::Facts;
+use super::document::{IndexedConfig, RecheckTime};
 use super::nvset;
 use super::rules::RuleInput;
 use crate::policy::nvtable::{NvTable, Str};
-use crate::terms::{FenceAction, HealthScores, Score, span, text};
+use crate::terms::{DateTime, FenceAction, HealthScores, Score, span, text};
 use crate::xml::Element;
 
 /// The effective `no-quorum-policy` for this run (rules/input §7.2).
@@ -149,24 +150,10 @@ impl Default for ClusterOptions {
 /// Reads the effective options: merges the property sets of `crm_config` and replaces invalid
 /// values with defaults. // rules/input §7.1
 pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Element) {
-    let mut table = NvTable::new();
-    if let Some(crm_config) = crm_config {
-        let blocks = nvset::collect_blocks(
-            crm_config,
-            "cluster_property_set",
-            &facts.context.document,
-            HealthScores::default(),
-            Some("cib-bootstrap-options"),
-        );
-        let input = RuleInput::at(facts.context.now);
-        nvset::apply_blocks(
-            &blocks,
-            &input,
-            &facts.context.document,
-            &facts.context.recheck,
-            &mut table,
-        );
-    }
+    let context = &facts.context;
+    let table = crm_config.map_or_else(NvTable::new, |crm_config| {
+        merge_property_sets(crm_config, &context.document, context.now, &context.recheck)
+    });
     let lookup = OptionLookup { table: &table };
     let defaults = ClusterOptions::default();
     let fencing_enabled = lookup.boolean(["fencing-enabled", "stonith-enabled"], true);
@@ -228,6 +215,25 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
     facts.options = options;
     read_health_scores(&mut facts.options, &lookup, health_strategy);
     facts.options.table = table;
+}
+
+/// Merges the property sets whose rule is satisfied at `now`.
+pub(super) fn merge_property_sets(
+    crm_config: &Element,
+    document: &IndexedConfig,
+    now: DateTime,
+    recheck: &RecheckTime,
+) -> NvTable {
+    let blocks = nvset::collect_blocks(
+        crm_config,
+        "cluster_property_set",
+        document,
+        HealthScores::default(),
+        Some("cib-bootstrap-options"),
+    );
+    let mut table = NvTable::new();
+    nvset::apply_blocks(&blocks, &RuleInput::at(now), document, recheck, &mut table);
+    table
 }
 
 struct OptionLookup<'a> {

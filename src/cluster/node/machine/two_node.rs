@@ -1,0 +1,100 @@
+//! Two-node mode: passes Raft's fencing requests to the fencer, and the proven loss of the peer to
+//! the coordinator.
+
+use super::{Effect, Machine, Now};
+use crate::coordinator;
+use crate::fencer;
+use crate::node::two_node;
+use crate::raft::{TwoNodePhase, TwoNodeRequest};
+use crate::terms::NodeId;
+use crate::xml::Element;
+
+impl Machine {
+    /// Whether local resources keep running because it is unknown which of two nodes is down.
+    pub(super) fn keeps_running_in_two_node(&self, now: &Now) -> bool {
+        now.presence.may_keep
+            && self
+                .two_node_phase(now)
+                .is_some_and(two_node::keeps_resources_running)
+    }
+
+    /// Returns the two-node phase, or `None` unless both two-node mode and fencing are enabled.
+    /// Two-node mode requires fencing.
+    pub(super) fn two_node_phase(&self, now: &Now) -> Option<TwoNodePhase> {
+        let phase = now.two_node?;
+        self.options.fencing_enabled().then_some(phase)
+    }
+
+    pub(super) fn on_two_node_request(
+        &self,
+        now: &Now,
+        two_node_request: TwoNodeRequest,
+        effects: &mut Vec<Effect>,
+    ) {
+        let TwoNodeRequest::Fence { number, peer, led } = two_node_request;
+        let Some(member) = self.members.iter().find(|m| m.id == peer) else {
+            return;
+        };
+        // A powered-off peer cannot fence this node, so no delay is needed.
+        let is_off = self.takeover.as_ref().is_some_and(|it| it.peer_is_off);
+        let attempt = (number, led && !is_off);
+        let request = two_node::build_fence_request(
+            &now.cib,
+            &now.policy_input(),
+            peer,
+            &member.name,
+            attempt,
+        );
+        // Configure the fencer with this node as its only peer, because no other node can run the
+        // device. Configure no watchdogs, because watchdog fencing does not apply in two-node mode.
+        let me = [self.settings.name.clone()].into_iter().collect();
+        effects.push(Effect::Fencer(fencer::Event::Peers(me)));
+        self.configure_fencer(now, effects);
+        let command = Box::new(fencer::Command::Fence(request));
+        effects.push(Effect::Fencer(fencer::Event::Command(command)));
+    }
+
+    /// Two-node mode: tells the fencer that the peer has restarted. The CIB does not show that
+    /// until both nodes have committed a write.
+    pub(super) fn on_peer_restarts(&mut self, peer: NodeId, count: u64, effects: &mut Vec<Effect>) {
+        if std::mem::replace(&mut self.peer_restarts, count) != count
+            && let Some(member) = self.members.iter().find(|m| m.id == peer)
+        {
+            effects.push(Effect::Fencer(fencer::Event::Restarted(
+                member.name.clone(),
+            )));
+        }
+    }
+
+    /// Two-node mode: cancels the fencing of a peer that is responding again, unless the fence
+    /// agent is already running.
+    pub(super) fn on_peer_returned(&self, effects: &mut Vec<Effect>) {
+        let peers = self.members.iter().filter(|it| it.id != self.settings.me);
+        effects.extend(peers.map(|it| Effect::Fencer(fencer::Event::Withdraw(it.name.clone()))));
+    }
+
+    /// Two-node mode: tells the coordinator about the peer loss that Raft recorded. The coordinator
+    /// has just gained its authority as a result of that loss.
+    pub(super) fn report_lost_peer(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        let Some(loss) = &now.lost_peer else {
+            return;
+        };
+        // Report it only once, because the peer may rejoin.
+        if self.reported_peer_loss.replace(loss.number) == Some(loss.number) {
+            return;
+        }
+        let Some(member) = self.members.iter().find(|m| m.id == loss.peer) else {
+            return;
+        };
+        let states = self.cib.status().into_iter().flat_map(Element::children);
+        let is_down = states
+            .filter(|s| s.is("node_state") && s.id() == Some(loss.peer.to_string().as_str()))
+            .any(|s| s.get("expected") == Some("down"));
+        if is_down {
+            return; // The CIB already records the peer as down.
+        }
+        let (target, by) = (member.name.clone(), loss.by.clone());
+        let event = coordinator::Event::FencedOutside { target, by };
+        effects.push(Effect::Coordinator(event));
+    }
+}
