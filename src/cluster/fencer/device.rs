@@ -179,6 +179,11 @@ impl Device {
         (base, max)
     }
 
+    /// Returns the standard agent parameter `delay`, in milliseconds.
+    pub(super) fn agent_delay_ms(&self) -> u64 {
+        span::ms_or_zero(self.param("delay"))
+    }
+
     /// Returns the action name and the agent's input lines. // rules/cluster §16.3
     pub(super) fn agent_input(
         &self,

@@ -21,6 +21,7 @@ mod choose;
 mod delay;
 mod device;
 mod history;
+mod race;
 mod sbd_check;
 mod topology;
 mod watchdog;
@@ -30,6 +31,7 @@ pub mod driver;
 
 pub use machine::Machine;
 pub use operation::{MANUAL_CONFIRMATION_DELEGATE, WATCHDOG_AGENT};
+pub(crate) use race::RaceDelay;
 pub use sbd_check::AGENT as SBD_AGENT;
 pub use step::Now;
 pub use tool_requests::NAME;

@@ -4,53 +4,65 @@
 
 use crate::cib::Cib;
 use crate::coordinator;
-use crate::fencer;
-use crate::graph::Task;
-use crate::policy;
+use crate::coordinator::ownership::{self, LeaseExpiryAction};
+use crate::fencer::{self, RaceDelay};
+use crate::graph::{Action, Graph, Task};
+use crate::policy::{self, EffectiveOptions, facts::Facts};
 use crate::raft::TwoNodePhase as Phase;
-use crate::terms::{NodeId, NodeName};
-use crate::xml::Element;
+use crate::terms::{NodeId, NodeName, span};
+
+use super::devices;
 
 /// The client name that Raft uses with the fencer.
 const RAFT_FENCING_CLIENT: &str = "two-node";
-/// Fencing delay in milliseconds that lets the former leader win a fence race, unless the
-/// configuration sets its own delays. It must exceed the time that a real device takes to log in
-/// and cut the power.
+/// The lead in milliseconds that wins a fence race. It must exceed the time that a real device
+/// takes to log in and cut the power.
 const HEAD_START_MS: u64 = 10_000;
 /// Default fencing timeout, in milliseconds.
 const DEFAULT_FENCING_TIMEOUT_MS: u64 = 60_000;
 
+/// The two nodes, when the peer has stopped responding.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Race<'a> {
+    pub(crate) me: (NodeId, &'a NodeName),
+    pub(crate) peer: (NodeId, &'a NodeName),
+    pub(crate) peer_was_leader: bool,
+    /// Whether its power device reports the peer as off, so that it cannot fence this node.
+    pub(crate) peer_is_off: bool,
+}
+
 /// Builds the fencing request that the policy engine would schedule if the peer were lost,
 /// including its delay.
+///
+/// # Errors
+/// Why the peer must not be fenced.
 pub(crate) fn build_fence_request(
     cib: &Cib,
     input: &policy::Input,
-    peer: NodeId,
-    name: &NodeName,
-    (number, peer_was_leader): (u64, bool),
-) -> fencer::Request {
+    race: Race<'_>,
+    number: u64,
+) -> Result<fencer::Request, &'static str> {
+    let (peer, name) = race.peer;
     let lost = coordinator::with_node_lost(cib, peer);
-    let graph = policy::schedule(lost.root(), input).graph;
-    let fence_action = graph
-        .synapses
-        .iter()
-        .map(|synapse| &synapse.action)
-        .find(|a| a.task == Task::Fence && a.node.as_ref().is_some_and(|n| n.name == *name));
-    let meta = |name| fence_action.and_then(|action| action.meta(name));
-    let action = fence_action.and_then(|action| action.fencing_op());
-    let delay_ms = match crate::terms::span::ms_or_zero(meta("priority_fencing_delay")) {
-        0 if peer_was_leader && !has_fence_race_delays(cib, input) => HEAD_START_MS,
-        ms => ms,
+    let policy::Outcome { graph, facts, .. } = policy::schedule(lost.root(), input);
+    let fencing = find_fencing(&graph, name);
+    if fencing.is_none() {
+        check_fencing_for_quorum(cib, &facts, race.peer)?;
+    }
+    let priority_ms = priority_delay_ms(fencing);
+    let head_start_ms = match race.peer_is_off {
+        true => 0,
+        false => head_start_ms(cib, input, race, priority_ms),
     };
-    fencer::Request {
+    Ok(fencer::Request {
         term: None,
         target: name.clone(),
-        action: action.unwrap_or(fencer::Action::Reboot),
+        action: facts.options.fencing_action,
         timeout_ms: match graph.fencing_timeout.ms {
             0 => DEFAULT_FENCING_TIMEOUT_MS,
             ms => ms,
         },
-        delay: match delay_ms {
+        delay: match priority_ms + head_start_ms {
             0 => fencer::PriorityDelay::None,
             ms => fencer::PriorityDelay::Add(ms),
         },
@@ -58,24 +70,82 @@ pub(crate) fn build_fence_request(
         allow_self: false,
         tag: format!("{RAFT_FENCING_CLIENT}-{number}"),
         tolerance_ms: 0,
+    })
+}
+
+fn find_fencing<'a>(graph: &'a Graph, target: &NodeName) -> Option<&'a Action> {
+    graph.actions().find(|action| {
+        action.task == Task::Fence
+            && action.fencing_op().is_some_and(fencer::Action::kills)
+            && action.node.as_ref().is_some_and(|it| it.name == *target)
+    })
+}
+
+fn priority_delay_ms(fencing: Option<&Action>) -> u64 {
+    span::ms_or_zero(fencing.and_then(|it| it.meta("priority_fencing_delay")))
+}
+
+/// Decides about a peer that the policy engine would not fence. If it was shutting down and its
+/// notice never came, only fencing gives this node quorum. That is allowed where it can stop no
+/// service and disturb no maintenance.
+fn check_fencing_for_quorum(
+    cib: &Cib,
+    facts: &Facts,
+    (peer, name): (NodeId, &NodeName),
+) -> Result<(), &'static str> {
+    let node = facts.nodes.iter().find(|it| it.name == *name);
+    let runs_service = |node: &policy::facts::Node| {
+        (node.running.iter()).any(|it| !facts.rscs[*it].flags.fence_device)
+    };
+    let mut resources = facts.rscs.iter().peekable();
+    if !facts.options.fencing_enabled {
+        Err("fencing is disabled")
+    } else if facts.options.maintenance_mode || node.is_some_and(|it| it.maintenance) {
+        Err("nothing is fenced during maintenance")
+    } else if resources.peek().is_some() && !resources.any(|it| it.flags.managed) {
+        Err("nothing is fenced while no resource is managed")
+    } else if node.is_some_and(runs_service) || owns_unmanaged_resource(cib, peer) {
+        Err("it has shut down and left resources running")
+    } else {
+        Ok(())
     }
 }
 
-/// Whether the configuration sets delays that decide a fence race. // rules/cluster §16.4
-fn has_fence_race_delays(cib: &Cib, input: &policy::Input) -> bool {
-    let options = policy::EffectiveOptions::evaluate(cib, input);
-    let is_delay_param = |pair: &Element| {
-        let name = pair.get("name").unwrap_or_default();
-        matches!(name, "pcmk_delay_base" | "pcmk_delay_max")
+/// Whether the ownership record has a resource on this node that no shutdown stops.
+pub(crate) fn owns_unmanaged_resource(cib: &Cib, node: NodeId) -> bool {
+    let node = node.to_string();
+    let mut commitments = ownership::owners_on(cib, &node).filter_map(|it| it.commitment());
+    commitments.any(|it| it.on_loss == LeaseExpiryAction::Keep)
+}
+
+/// Returns how long this node waits, beyond the configured delays, so that the peer wins a fence
+/// race. Both nodes compare the same two delays. // rules/cluster §16.4
+fn head_start_ms(cib: &Cib, input: &policy::Input, race: Race<'_>, priority_ms: u64) -> u64 {
+    let delay = |by: &NodeName, target: &NodeName| {
+        RaceDelay::against(target, &devices::fencer_config_event(cib, by, input, |_| 0))
     };
-    options.span_ms("priority-fencing-delay") > 0
-        || cib
-            .section("resources")
-            .into_iter()
-            .flat_map(Element::descendants)
-            .filter(|e| e.is("primitive") && e.get("class") == Some("stonith"))
-            .flat_map(Element::descendants)
-            .any(|e| e.is("nvpair") && is_delay_param(e))
+    let (own, peers) = (delay(race.me.1, race.peer.1), delay(race.peer.1, race.me.1));
+    if own.is_uncertain || peers.is_uncertain {
+        return 0;
+    }
+    let peers_priority_ms =
+        match EffectiveOptions::evaluate(cib, input).span_ms("priority-fencing-delay") {
+            0 => 0,
+            _ => {
+                let lost = coordinator::with_node_lost(cib, race.me.0);
+                let graph = policy::schedule(lost.root(), input).graph;
+                priority_delay_ms(find_fencing(&graph, race.me.1))
+            }
+        };
+    let own_ms = own.total_ms.saturating_add(priority_ms);
+    match own_ms.checked_sub(peers.total_ms.saturating_add(peers_priority_ms)) {
+        Some(0) if race.peer_was_leader => HEAD_START_MS,
+        // An agent's `delay` names the winner, but may be too short to decide the race.
+        Some(lead_ms @ 1..) if own.agent_ms != peers.agent_ms => {
+            HEAD_START_MS.saturating_sub(lead_ms)
+        }
+        _ => 0,
+    }
 }
 
 /// Returns the result of fencing that Raft requested: the request number, the delegate or error,
@@ -109,63 +179,4 @@ pub(crate) fn keeps_resources_running(phase: Phase) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::xml::Limits;
-
-    fn cib(options: &str, device: &str) -> Cib {
-        let node = |id: u8, name: &str| {
-            format!(
-                "<node_state id=\"{id}\" uname=\"{name}\" in_ccm=\"1\" crmd=\"1\" join=\"member\" expected=\"member\">\
-                 <lrm id=\"{id}\"><lrm_resources/></lrm></node_state>"
-            )
-        };
-        let text = format!(
-            "<cib have-quorum=\"1\" dc-uuid=\"1\"><configuration><crm_config><cluster_property_set id=\"o\">\
-             <nvpair id=\"s\" name=\"stonith-enabled\" value=\"true\"/>{options}</cluster_property_set></crm_config>\
-             <nodes><node id=\"1\" uname=\"h1\"/><node id=\"2\" uname=\"h2\"/></nodes><resources>\
-             <primitive id=\"f\" class=\"stonith\" type=\"fence_hook\">{device}</primitive></resources><constraints/>\
-             </configuration><status>{}{}</status></cib>",
-            node(1, "h1"),
-            node(2, "h2"),
-        );
-        Cib::parse(text, &Limits::default()).expect("valid XML")
-    }
-
-    fn request_for(cib: &Cib, peer_was_leader: bool) -> fencer::Request {
-        build_fence_request(
-            cib,
-            &policy::Input::at(1_700_000_000),
-            NodeId(2),
-            &"h2".into(),
-            (7, peer_was_leader),
-        )
-    }
-
-    #[test]
-    fn former_leader_fences_first_unless_delays_are_configured() {
-        let plain = cib("", "");
-        assert_eq!(
-            request_for(&plain, false).delay,
-            fencer::PriorityDelay::None
-        );
-        let later = request_for(&plain, true);
-        assert_eq!(later.delay, fencer::PriorityDelay::Add(HEAD_START_MS));
-        assert_eq!(later.tag, "two-node-7");
-        let by_device = "<instance_attributes id=\"i\"><nvpair id=\"d\" name=\"pcmk_delay_base\" value=\"2s\"/>\
-                         </instance_attributes>";
-        assert_eq!(
-            request_for(&cib("", by_device), true).delay,
-            fencer::PriorityDelay::None
-        );
-    }
-
-    #[test]
-    fn peer_fencing_uses_configured_action_and_timeout() {
-        let off = "<nvpair id=\"a\" name=\"stonith-action\" value=\"off\"/>\
-                   <nvpair id=\"t\" name=\"stonith-timeout\" value=\"33s\"/>";
-        let request = request_for(&cib(off, ""), false);
-        assert_eq!(request.action, fencer::Action::Off);
-        assert_eq!(request.timeout_ms, 33_000);
-    }
-}
+mod tests;

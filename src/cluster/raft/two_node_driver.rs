@@ -595,7 +595,7 @@ impl Inner {
                     (protocol.peer, protocol.peer_was_leader)
                 };
                 let Some(peer) = peer else { return };
-                tracing::warn!(%peer, "node {peer} is not responding; requesting fencing");
+                tracing::warn!(%peer, "node {peer} is not responding");
                 let _ =
                     self.two_node
                         .request_sender

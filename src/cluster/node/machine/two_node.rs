@@ -35,16 +35,19 @@ impl Machine {
         let Some(member) = self.members.iter().find(|m| m.id == peer) else {
             return;
         };
-        // A powered-off peer cannot fence this node, so no delay is needed.
-        let is_off = self.takeover.as_ref().is_some_and(|it| it.peer_is_off);
-        let attempt = (number, led && !is_off);
-        let request = two_node::build_fence_request(
-            &now.cib,
-            &now.policy_input(),
-            peer,
-            &member.name,
-            attempt,
-        );
+        let race = two_node::Race {
+            me: (self.settings.me, &self.settings.name),
+            peer: (peer, &member.name),
+            peer_was_leader: led,
+            peer_is_off: self.takeover.as_ref().is_some_and(|it| it.peer_is_off),
+        };
+        let request =
+            match two_node::build_fence_request(&now.cib, &now.policy_input(), race, number) {
+                Ok(request) => request,
+                Err(why) => {
+                    return effects.push(Effect::PeerFenced(number, Err(why.into()), false));
+                }
+            };
         // Configure the fencer with this node as its only peer, because no other node can run the
         // device. Configure no watchdogs, because watchdog fencing does not apply in two-node mode.
         let me = [self.settings.name.clone()].into_iter().collect();

@@ -306,7 +306,7 @@ impl Machine {
             Err(why) => {
                 (self.phase, self.fencing_failed) = (Phase::Together, true);
                 effects.push(Effect::Say(format!(
-                    "failed to fence the peer, so this node will not continue alone: {why}"
+                    "the peer was not fenced, so this node will not continue alone: {why}"
                 )));
             }
         }

@@ -31,7 +31,8 @@ pub(super) struct Bound {
     pub(super) elections: u8,
     /// Fencing attempts.
     pub(super) fencing_attempts: u8,
-    /// Fencing attempts with an unknown result; they may take effect at once, later or never.
+    /// Fencing attempts with an unknown result; they may take effect at once, later or never. The
+    /// last case includes an attempt that the policy forbids.
     pub(super) unknown_fencing_results: u8,
     /// Fencing attempts against a peer that is responding.
     pub(super) false_alarms: u8,
