@@ -442,7 +442,9 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     {
         tracing::info!(error = %e, "no other node took over leadership: {e}");
     }
-    if outcome == stop::ShutdownOutcome::Clean && executor.status().active.is_empty() {
+    if outcome == stop::ShutdownOutcome::Clean
+        && (executor.status().active.is_empty() || stop::await_recorded_exit(&raft, me).await)
+    {
         raft.leave().await;
     }
     raft.shutdown().await;

@@ -28,7 +28,7 @@ use crate::cib::status::attribute;
 use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
 use crate::cib::{self, Cib};
 use crate::clock::{Mono, effective_options, wall_s};
-use crate::coordinator::ownership;
+use crate::coordinator::{ownership, state_of};
 use crate::guard::GuardClient;
 use crate::policy::facts;
 use crate::raft::Raft;
@@ -110,6 +110,22 @@ pub(super) async fn await_cluster_stop(raft: &Raft, me: NodeId, shared: &SharedS
     while !is_cluster_stopping(&raft.local().cib, me) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Two-node mode: waits until the CIB records this node's shutdown, and returns whether it does.
+/// Only then may a node that leaves resources running give up its vote: without that record, a peer
+/// of an earlier release would take them for stopped.
+pub(super) async fn await_recorded_exit(raft: &Raft, me: NodeId) -> bool {
+    let is_recorded = || {
+        let local = raft.local();
+        state_of(&local.cib, me).is_some_and(|it| it.get("expected") == Some("down"))
+    };
+    let recorded = async {
+        while !is_recorded() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    raft.two_node().is_some() && tokio::time::timeout(RECORD_TIMEOUT, recorded).await.is_ok()
 }
 
 /// Whether `stop-all-resources` is set and the CIB has a shutdown request for this node. The

@@ -279,7 +279,7 @@ impl Raft {
     }
 
     /// Tells the peer that this node is shutting down, so that it need not be fenced. Call this
-    /// after all resources have been moved away.
+    /// after all managed resources have been moved away.
     pub async fn leave(&self) {
         let inner = &self.inner;
         let peer = {

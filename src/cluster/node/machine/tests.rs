@@ -440,3 +440,30 @@ fn lease_expiry_policy_follows_a_date_rule() {
     });
     assert_eq!(stops, [true, false, true].map(Some));
 }
+
+#[test]
+fn shutdown_notice_does_not_release_an_unmanaged_resource() {
+    for (on_loss, is_released) in [("stop", true), ("keep", false)] {
+        let mut node = Node::new().with_lease();
+        let mut root = node.now.cib.root().clone();
+        let owner = crate::xml::Element::new("owner")
+            .with("resource", "db")
+            .with("node-id", "2")
+            .with("on-loss", on_loss)
+            .with("budget-ms", "0");
+        root.child_or_new("status")
+            .child_or_new("ownership")
+            .push(owner);
+        node.step(Event::Changed(11, Cib::new(root)));
+        node.now.two_node = Some(TwoNodePhase::Alone);
+        node.now.lost_peer = Some(PeerLoss {
+            number: 1,
+            peer: NodeId(2),
+            by: crate::raft::two_node::PeerDownProof::Left.actor().into(),
+        });
+        node.step(leadership_event(4));
+        let emitted = node.effects_of(Event::CaughtUp(Term(4)));
+        let is_fenced = |it: &String| it.starts_with("coordinator: FencedOutside");
+        assert_eq!(emitted.iter().any(is_fenced), is_released, "{emitted:?}");
+    }
+}

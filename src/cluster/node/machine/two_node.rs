@@ -5,6 +5,7 @@ use super::{Effect, Machine, Now};
 use crate::coordinator;
 use crate::fencer;
 use crate::node::two_node;
+use crate::raft::two_node::PeerDownProof;
 use crate::raft::{TwoNodePhase, TwoNodeRequest};
 use crate::terms::NodeId;
 use crate::xml::Element;
@@ -95,6 +96,13 @@ impl Machine {
             .any(|s| s.get("expected") == Some("down"));
         if is_down {
             return; // The CIB already records the peer as down.
+        }
+        // A shutdown notice gives up a vote, and proves nothing about resources that no shutdown
+        // stops. The policy then treats the peer like any lost node.
+        if loss.by == PeerDownProof::Left.actor()
+            && two_node::owns_unmanaged_resource(&self.cib, loss.peer)
+        {
+            return;
         }
         let (target, by) = (member.name.clone(), loss.by.clone());
         let event = coordinator::Event::FencedOutside { target, by };

@@ -111,7 +111,8 @@ struct Node {
     incarnation: u8,
     disk: Disk,
     leads: bool,
-    /// The leader and term that allowed this node to run resources.
+    /// The leader and term that allowed this node to run managed resources. Unmanaged ones outlive
+    /// a shutdown; the ownership record covers them.
     runs: Option<(usize, u8)>,
     /// The highest term that the peer reported.
     peer_term: u8,

@@ -41,7 +41,7 @@ pub enum ReportedState {
     Outside,
     /// The sender has proof of the recipient's death and is about to continue alone.
     Deciding,
-    /// The sender is shutting down, runs no resources, and will do nothing until it contacts the
+    /// The sender is shutting down, runs no managed resources, and will do nothing until it contacts the
     /// recipient again.
     Leaving,
 }
@@ -133,7 +133,7 @@ pub enum Event {
     Confirmed(String),
     /// The proof is on disk.
     ProofWritten,
-    /// This node is shutting down and runs no more resources.
+    /// This node is shutting down and runs no more managed resources.
     Leave,
 }
 
