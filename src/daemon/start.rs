@@ -306,12 +306,18 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         runs_resources: role.runs_resources(),
         timing: timing.presence,
     };
+    let mut node = node::Machine::new(node_settings, Mono::now(), state.cib.clone(), state.index);
+    let last_lease = guard_dir.as_deref().and_then(Journal::last_lease);
+    if state.two_node && last_lease.is_some_and(|it| it.keep) {
+        await_two_node_phase(&raft).await;
+        node.keep_running_while_waiting();
+    }
     let secrets_from = peers.clone();
     let router = Router {
         me,
         name: name.clone(),
         runs_resources: role.runs_resources(),
-        node: node::Machine::new(node_settings, Mono::now(), state.cib.clone(), state.index),
+        node,
         raft: raft.clone(),
         peers,
         presence: presence.clone(),
@@ -454,6 +460,23 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     alerts.finish().await;
     tracing::info!(node = %name, "cluster services stopped on {name}");
     Ok(())
+}
+
+/// Waits briefly until Raft has read its voters. Before that, the node would act as outside
+/// two-node mode, and tell its guard to stop the resources.
+async fn await_two_node_phase(raft: &Raft) {
+    let voters = raft
+        .local()
+        .members
+        .values()
+        .filter(|it| it.role.votes())
+        .count();
+    let known = async {
+        while voters == 2 && raft.two_node().is_none() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let _ = tokio::time::timeout(Duration::from_secs(1), known).await;
 }
 
 /// Loads the keyring. An expired certificate is renewed first, if this node can sign it itself.

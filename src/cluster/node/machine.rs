@@ -30,7 +30,7 @@ use crate::executor;
 use crate::fencer;
 use crate::policy::EffectiveOptions;
 use crate::presence::{self, PeerState};
-use crate::raft::Leadership;
+use crate::raft::{Leadership, TwoNodePhase};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName, Term};
 
@@ -74,6 +74,9 @@ pub struct Machine {
     has_fence_protection: bool,
     /// Two-node mode: the peer loss last reported to the coordinator.
     reported_peer_loss: Option<u64>,
+    /// Two-node mode: the previous daemon kept its resources running without a lease, and this one
+    /// has not heard from the peer yet.
+    keeps_while_waiting: bool,
     /// The count of the last [`Event::PeerRestarts`].
     peer_restarts: u64,
     /// Two-node mode: the peer was being fenced at the last tick.
@@ -126,6 +129,7 @@ impl Machine {
             has_device: false,
             has_fence_protection: false,
             reported_peer_loss: None,
+            keeps_while_waiting: false,
             peer_restarts: 0,
             is_fencing_peer: false,
             watchdogs: BTreeMap::new(),
@@ -176,6 +180,7 @@ impl Machine {
     /// Handles one event and appends the resulting effects to `effects`, in the order in which they
     /// must be performed.
     pub fn step(&mut self, now: &Now, event: Event, effects: &mut Vec<Effect>) {
+        self.keeps_while_waiting &= now.two_node == Some(TwoNodePhase::Waiting);
         if self.update_options(now) {
             self.apply_cib(now, true, effects);
         }

@@ -78,6 +78,13 @@ impl Journal {
         Some(state.resources())
     }
 
+    /// Returns the lease that a guard last recorded in this boot.
+    pub(crate) fn last_lease(dir: &Path) -> Option<Lease> {
+        Self::read(dir)?;
+        let text = fs::read_to_string(Self::lease_file(dir)).ok()?;
+        serde_json::from_str(text.split_once(' ')?.1).ok()
+    }
+
     fn read(dir: &Path) -> Option<String> {
         let text = fs::read_to_string(dir.join("journal")).ok()?;
         let (boot, messages) = text.split_once('\n')?;
@@ -88,10 +95,7 @@ impl Journal {
     /// call this.
     pub(super) fn open(dir: &Path, state: &mut GuardState, now: Mono) -> io::Result<Self> {
         if let Some(messages) = Self::read(dir) {
-            let text = fs::read_to_string(Self::lease_file(dir)).unwrap_or_default();
-            let lease = text
-                .split_once(' ')
-                .and_then(|(_, it)| serde_json::from_str::<Lease>(it).ok());
+            let lease = Self::last_lease(dir);
             // The last line may be incomplete.
             let messages = messages
                 .lines()

@@ -467,3 +467,24 @@ fn shutdown_notice_does_not_release_an_unmanaged_resource() {
         assert_eq!(emitted.iter().any(is_fenced), is_released, "{emitted:?}");
     }
 }
+
+#[test]
+fn restarted_daemon_keeps_resources_until_the_peer_has_the_newer_log() {
+    let keeps_in = |node: &mut Node, phase| {
+        node.now.two_node = Some(phase);
+        node.now.presence.may_keep = true;
+        node.now.mono = node.now.mono.plus(60_000);
+        let (active, busy) = (true, false);
+        let emitted = node.step(Event::Tick { active, busy });
+        let keeps = |it: &Effect| matches!(it, Effect::Guard(Lease { keep: true, .. }));
+        emitted.iter().any(keeps) && !node.machine.is_isolated()
+    };
+    assert!(
+        !keeps_in(&mut Node::new(), TwoNodePhase::Waiting),
+        "after a boot"
+    );
+    let mut restarted = Node::new();
+    restarted.machine.keep_running_while_waiting();
+    assert!(keeps_in(&mut restarted, TwoNodePhase::Waiting));
+    assert!(!keeps_in(&mut restarted, TwoNodePhase::Following));
+}

@@ -11,12 +11,20 @@ use crate::terms::NodeId;
 use crate::xml::Element;
 
 impl Machine {
+    /// Continues the decision of the previous daemon in this boot to keep the resources running
+    /// without a lease, until the peer responds. The peer cannot have taken them over without
+    /// fencing this node.
+    #[doc(hidden)]
+    pub fn keep_running_while_waiting(&mut self) {
+        self.keeps_while_waiting = true;
+    }
+
     /// Whether local resources keep running because it is unknown which of two nodes is down.
     pub(super) fn keeps_running_in_two_node(&self, now: &Now) -> bool {
         now.presence.may_keep
-            && self
-                .two_node_phase(now)
-                .is_some_and(two_node::keeps_resources_running)
+            && self.two_node_phase(now).is_some_and(|phase| {
+                self.keeps_while_waiting || two_node::keeps_resources_running(phase)
+            })
     }
 
     /// Returns the two-node phase, or `None` unless both two-node mode and fencing are enabled.
