@@ -29,6 +29,11 @@ const INITIAL_LOSS_TIMEOUT_MS: u64 = 5_000;
 /// A peer is made a voter again only if it responded within this time.
 const RECENT_RESPONSE_MS: u64 = 1_000;
 
+/// How long a poll or a shutdown notice waits for its response. Further polls are sent meanwhile.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a shutdown notice waits if the peer has no vote, and is probably down.
+const COURTESY_NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// A request from this module to the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TwoNodeRequest {
@@ -87,6 +92,12 @@ struct TwoNodeState {
     losses: u64,
     /// How often the peer's incarnation has changed.
     peer_restarts: u64,
+    /// Number of requests sent to the peer.
+    sent: u64,
+    /// The number of the latest request that was answered. Responses to earlier ones are outdated.
+    answered: u64,
+    /// When the next poll is due, if the latest one is still unanswered.
+    next_poll: Option<Mono>,
 }
 
 impl TwoNode {
@@ -118,6 +129,9 @@ impl TwoNode {
             proof: None,
             losses: 0,
             peer_restarts: 0,
+            sent: 0,
+            answered: 0,
+            next_poll: None,
         };
         let two_node = Self {
             protocol: Mutex::new(protocol),
@@ -282,16 +296,18 @@ impl Raft {
     /// after all managed resources have been moved away.
     pub async fn leave(&self) {
         let inner = &self.inner;
-        let peer = {
+        let (peer, limit) = {
             let mut protocol = inner.two_node.lock_state();
+            let limit = match protocol.machine.phase() {
+                Phase::Together => RESPONSE_TIMEOUT,
+                _ => COURTESY_NOTICE_TIMEOUT,
+            };
             let _ = inner.two_node.step(&mut protocol, Event::Leave);
-            match protocol.machine.phase() {
-                Phase::Leaving => protocol.peer,
-                _ => None,
-            }
+            let is_leaving = protocol.machine.phase() == Phase::Leaving;
+            (protocol.peer.filter(|_| is_leaving), limit)
         };
         if let Some(peer) = peer {
-            let _ = tokio::time::timeout(Duration::from_secs(1), inner.send_hello(peer)).await;
+            let _ = tokio::time::timeout(limit, inner.send_hello(peer)).await;
         }
     }
 
@@ -331,7 +347,6 @@ pub(super) async fn run(inner: Arc<Inner>, mut effect_queue: mpsc::UnboundedRece
     let interval_ms = inner.config.timing.heartbeat_ms;
     let mut tick = tokio::time::interval(Duration::from_millis(interval_ms));
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let is_polling = Arc::new(AtomicBool::new(false));
     let mut last = Mono::now();
     let mut state = inner.machine.state();
     loop {
@@ -367,7 +382,7 @@ pub(super) async fn run(inner: Arc<Inner>, mut effect_queue: mpsc::UnboundedRece
         } else {
             0
         };
-        inner.poll_peer(now, stalled_ms, &is_polling);
+        inner.poll_peer(now, stalled_ms);
     }
 }
 
@@ -518,7 +533,11 @@ impl Inner {
 
     /// Requests the peer's state. Returns false if there is no response.
     async fn send_hello(&self, peer: NodeId) -> bool {
-        let request = self.own_hello(&self.two_node.lock_state());
+        let (request, number) = {
+            let mut protocol = self.two_node.lock_state();
+            protocol.sent += 1;
+            (self.own_hello(&protocol), protocol.sent)
+        };
         let message = Message::Hello(request);
         let Ok(Reply::Hello(hello)) = send_request(
             self.ungated_transport.as_ref(),
@@ -536,24 +555,28 @@ impl Inner {
         self.two_node
             .last_response
             .fetch_max(Mono::now().0, Ordering::Relaxed);
-        self.record_peer_hello(&mut protocol, Event::Answered(hello), hello);
+        if number > protocol.answered {
+            protocol.answered = number;
+            self.record_peer_hello(&mut protocol, Event::Answered(hello), hello);
+        }
         true
     }
 
     /// Polls the peer and checks the loss timeout.
-    fn poll_peer(self: &Arc<Self>, now: Mono, stalled_ms: u64, is_polling: &Arc<AtomicBool>) {
+    fn poll_peer(self: &Arc<Self>, now: Mono, stalled_ms: u64) {
         self.update_voting_status();
         let mut protocol = self.two_node.lock_state();
         let (Some(peer), false) = (protocol.peer, protocol.machine.phase() == Phase::Off) else {
             return;
         };
-        if !is_polling.swap(true, Ordering::AcqRel) {
-            let (inner, is_polling) = (Arc::clone(self), Arc::clone(is_polling));
+        if protocol.next_poll.is_none_or(|at| at <= now) {
+            let next_poll = now.plus(self.config.timing.lease_ms);
+            protocol.next_poll = Some(next_poll);
+            let inner = Arc::clone(self);
             tokio::spawn(async move {
-                let limit = Duration::from_millis(inner.config.timing.lease_ms);
                 // Ignore failures: the loss timeout is measured from the last response.
-                let _ = tokio::time::timeout(limit, inner.send_hello(peer)).await;
-                is_polling.store(false, Ordering::Release);
+                let _ = tokio::time::timeout(RESPONSE_TIMEOUT, inner.send_hello(peer)).await;
+                (inner.two_node.lock_state().next_poll).take_if(|at| *at == next_poll);
             });
         }
         let metrics = self.metrics();

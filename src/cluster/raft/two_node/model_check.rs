@@ -134,7 +134,7 @@ struct World {
     /// For each node, whether its link to the other node is down.
     cut: [bool; 2],
     /// For each node, the response in flight to it and the incarnation to which that response is
-    /// addressed.
+    /// addressed. It may be arbitrarily late; the driver drops one that a newer one has overtaken.
     responses: [Option<(u8, Hello)>; 2],
     fencing_attempts: [Vec<FencingAttempt>; 2],
     acked: u8,
