@@ -122,6 +122,16 @@ impl Device {
         has_status && !is_fabric && !is_passive
     }
 
+    /// Whether `reboot` is the same as `off` followed by `on`. If it is not, `on` could restore what
+    /// the fencing has cut off.
+    pub(super) fn reboots_by_power_cycle(&self, features: &FenceAgentFeatures) -> bool {
+        let is_plain = |action: &str| {
+            let remapped = self.action_param(action, "action");
+            features.actions.contains(action) && remapped.is_none_or(|it| it == action)
+        };
+        self.reports_power(features) && ["reboot", "off", "on"].into_iter().all(is_plain)
+    }
+
     /// Returns the action to run: a device that cannot reboot uses `off`. // rules/cluster §16.3
     pub(super) fn effective_action(
         &self,

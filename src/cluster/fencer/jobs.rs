@@ -9,6 +9,7 @@
 mod cancellation;
 mod confirmation;
 mod power;
+mod power_on;
 mod results;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -57,6 +58,10 @@ pub(super) struct Jobs {
     recent: RecentRequests,
     pub(super) results: results::SentResults,
     power: BTreeMap<NodeName, power::PowerQuery>,
+    /// The nodes that a device has reported as off, or whose reboot has timed out, since they last
+    /// responded or were fenced.
+    pub(super) seems_off: BTreeSet<NodeName>,
+    power_ons: Vec<power_on::PowerOn>,
     next: u64,
 }
 
@@ -539,6 +544,7 @@ impl Jobs {
             .for_each(|agent| out.push_effect(Effect::ReadFeatures(agent)));
         self.answer_queries(now, out);
         self.advance_power_queries(now, out);
+        self.advance_power_ons(now, out);
         self.start_ready_jobs(now, out);
     }
 

@@ -121,11 +121,14 @@ impl Machine {
                 operation.target_renews = self.renewing.iter().any(|it| same_node(it, target));
                 operation.advance(now, self.resumes_at, &mut out);
             }
+            let open = self.operations.len();
             self.finish_operations(now, &mut out);
-            let Some(message) = out.local_messages.pop_front() else {
-                break;
-            };
-            self.on_message(now, me.clone(), message, &mut out);
+            match out.local_messages.pop_front() {
+                Some(message) => self.on_message(now, me.clone(), message, &mut out),
+                // A finished operation may have left a node to be switched on.
+                None if self.operations.len() < open => {}
+                None => break,
+            }
         }
         self.reply_with_history(now, &mut out);
         if self.history.revision() != revision {
@@ -308,6 +311,13 @@ impl Machine {
         let peers = &self.peers;
         let mut operation = Operation::begin(now, id, request, peers, levels, watchdog_ms, out);
         operation.target_incarnation = target_incarnation;
+        let Request { target, action, .. } = &operation.request;
+        if action.kills() {
+            self.jobs.cancel_power_on(target, out);
+        }
+        if *action == Action::Reboot && !same_node(target, &self.me) {
+            operation.split_devices = self.jobs.split_reboot_devices(target);
+        }
         self.publish(operation.record(now), out);
         self.operations.push(operation);
     }
@@ -527,6 +537,9 @@ impl Machine {
         if self.is_own(&record) || !self.history.store(record.clone()) || record.is_withdrawn() {
             return;
         }
+        if record.action.kills() && record.completed_ms.is_none() {
+            self.jobs.cancel_power_on(&record.target, out);
+        }
         // An operator may have confirmed the fencing on another node. A confirmation does not apply
         // to an operation that began after it, because the confirmation refers to an earlier loss
         // of the target.
@@ -568,6 +581,7 @@ impl Machine {
         for op in ended {
             let record = op.record(now);
             self.publish(record.clone(), out);
+            self.follow_up_reboot(&op);
             let outcome = op.end.expect("only finished operations get here");
             let (node, operation) = (&op.request.target, &op.id);
             match &outcome.result {
@@ -600,6 +614,29 @@ impl Machine {
                 let outcome = outcome_for_late_request(&request, &outcome);
                 out.push_effect(Effect::Done(request, op.id.clone(), outcome));
             }
+        }
+    }
+
+    /// Switches on the target of a split reboot. After a timeout, the next reboot takes the other
+    /// form: the agent may have waited for the power to return, or `off` may have too little time.
+    fn follow_up_reboot(&mut self, op: &Operation) {
+        let target = &op.request.target;
+        let Some(Outcome { result, .. }) = op.end.as_ref().filter(|_| op.request.action.kills())
+        else {
+            return;
+        };
+        match result {
+            Ok(()) => {
+                self.jobs.seems_off.remove(target);
+                self.jobs.queue_power_on(target, &op.switched_off);
+            }
+            Err(Failure::TimedOut(_)) if !op.split_devices.is_empty() => {
+                self.jobs.seems_off.remove(target);
+            }
+            Err(Failure::TimedOut(_)) if op.is_only_for(&UNRESPONSIVE_NODE_CLIENT) => {
+                self.jobs.seems_off.insert(target.clone());
+            }
+            Err(_) => {}
         }
     }
 

@@ -98,6 +98,10 @@ pub(super) struct Operation {
     withdrawn: bool,
     /// A device of the current level has acted, so the level must not be abandoned halfway.
     level_begun: bool,
+    /// The devices that only switch the target off in a reboot; see `jobs::power_on`.
+    pub(super) split_devices: BTreeSet<RscId>,
+    /// Those of them that have done so.
+    pub(super) switched_off: Vec<RscId>,
     pub(super) end: Option<Outcome>,
 }
 
@@ -176,6 +180,8 @@ impl Operation {
             target_renews: false,
             withdrawn: false,
             level_begun: false,
+            split_devices: BTreeSet::new(),
+            switched_off: Vec::new(),
             end: None,
         }
     }
@@ -589,7 +595,7 @@ impl Operation {
                 let peers = self.responses.values();
                 peers
                     .flatten()
-                    .map(|c| device_time_ms(&c.device, action))
+                    .map(|c| device_time_ms(&c.device, self.action_of(&c.device, action)))
                     .sum()
             }
         };
@@ -597,9 +603,21 @@ impl Operation {
     }
 
     fn steps_of(&self, level: &[RscId]) -> VecDeque<Step> {
-        topology::level_steps(self.request.action, level, |device| {
+        let mut steps = topology::level_steps(self.request.action, level, |device| {
             find_capability(&self.responses, device).cloned()
-        })
+        });
+        steps.retain(|it| it.action != Action::On || !self.split_devices.contains(&it.device));
+        for step in &mut steps {
+            step.action = self.action_of(&step.device, step.action);
+        }
+        steps
+    }
+
+    fn action_of(&self, device: &RscId, action: Action) -> Action {
+        match self.split_devices.contains(device) {
+            true => Action::Off,
+            false => action,
+        }
     }
 
     /// Advances to the next step; sets `current` or `end`.
@@ -611,8 +629,8 @@ impl Operation {
         }
         if self.levels.is_none() {
             let step = |device: RscId| Step {
+                action: self.action_of(&device, self.request.action),
                 device,
-                action: self.request.action,
                 required: true,
             };
             match self.select_peer(None) {
@@ -716,6 +734,9 @@ impl Operation {
         let Some(current) = self.current.take() else {
             return;
         };
+        if self.split_devices.contains(&current.step.device) {
+            self.switched_off.push(current.step.device.clone());
+        }
         if current.step.required {
             self.delegate = Some(current.peer);
         }

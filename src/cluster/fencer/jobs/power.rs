@@ -17,28 +17,36 @@ use super::{EXIT_POWERED_OFF, Job, JobKind, Jobs, LIST_CACHE_TTL_MS};
 const MIN_QUERY_INTERVAL_MS: u64 = 1_000;
 /// Timeout of an agent call, unless the device sets its own.
 const POWER_CALL_TIMEOUT_MS: u64 = 10_000;
+/// The same for switching a node on.
+const POWER_ON_TIMEOUT_MS: u64 = 60_000;
 
 /// The current or latest query for one node.
 #[derive(Debug)]
 pub(super) struct PowerQuery {
     began: Mono,
-    /// Devices still to be queried, by topology level. The node is off once all devices of one
-    /// level report it as off.
-    levels: VecDeque<VecDeque<RscId>>,
-    /// The running call of the first device of the first level.
+    /// Devices still to be queried. All are asked, because any "on" ends the query.
+    devices: VecDeque<RscId>,
+    /// The topology levels of which every device has reported the node as off, or may still.
+    levels: Vec<Vec<RscId>>,
+    /// The running call of the first device.
     call: Option<(RunId, PowerCall)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum PowerCall {
+pub(super) enum PowerCall {
     /// Finds out whether the device can fence the node. The result is cached.
     List,
     Status,
+    /// Completes a reboot; see [`super::power_on`].
+    On,
 }
 
 impl PowerQuery {
-    fn device(&self) -> Option<&RscId> {
-        self.levels.front()?.front()
+    /// Skips the first device, which cannot tell.
+    fn skip_device(&mut self) {
+        if let Some(id) = self.devices.pop_front() {
+            self.levels.retain(|level| !level.contains(&id));
+        }
     }
 
     fn kill_call(&mut self, out: &mut StepOutput) {
@@ -67,10 +75,17 @@ impl Jobs {
             levels = self.devices.keys().map(|id| vec![id.clone()]).collect();
         }
         let can_report_power = |id: &RscId| self.next_power_call(now, id, &target).is_some();
+        let mut devices = VecDeque::new();
+        for id in levels.iter().flatten().filter(|id| can_report_power(id)) {
+            if !devices.contains(id) {
+                devices.push_back(id.clone());
+            }
+        }
         levels.retain(|level| !level.is_empty() && level.iter().all(can_report_power));
         let query = PowerQuery {
             began: now.mono,
-            levels: levels.into_iter().map(VecDeque::from).collect(),
+            devices,
+            levels,
             call: None,
         };
         self.power.insert(target, query);
@@ -81,6 +96,7 @@ impl Jobs {
         target: &NodeName,
         out: &mut StepOutput,
     ) {
+        self.seems_off.remove(target);
         if let Some(query) = self.power.get_mut(target) {
             query.kill_call(out);
             query.levels.clear();
@@ -109,7 +125,7 @@ impl Jobs {
 
     /// Whether the device is in use, or is about to be used, for fencing or for the device lookup
     /// that precedes fencing.
-    fn is_needed_for_fencing(&self, now: Now, id: &RscId) -> bool {
+    pub(super) fn is_needed_for_fencing(&self, now: Now, id: &RscId) -> bool {
         let fences = |job: &Job| {
             matches!(
                 job.kind,
@@ -138,14 +154,14 @@ impl Jobs {
         out: &mut StepOutput,
     ) {
         while !query.levels.is_empty() {
-            let Some(id) = query.device().cloned() else {
+            let Some(id) = query.devices.front().cloned() else {
                 query.levels.clear();
                 return out.push_effect(Effect::PoweredOff(target.clone()));
             };
             let call = self.next_power_call(now, &id, target);
             let Some(call) = call.filter(|_| !self.is_needed_for_fencing(now, &id)) else {
                 query.kill_call(out);
-                query.levels.pop_front();
+                query.skip_device();
                 continue;
             };
             if query.call.is_none() {
@@ -155,7 +171,7 @@ impl Jobs {
         }
     }
 
-    fn start_power_call(
+    pub(super) fn start_power_call(
         &mut self,
         id: &RscId,
         call: PowerCall,
@@ -165,9 +181,10 @@ impl Jobs {
         self.next += 1;
         let run = RunId(self.next);
         let device = &self.devices[id].device;
-        let (name, target) = match call {
-            PowerCall::List => ("list", None),
-            PowerCall::Status => ("status", Some(target.as_str())),
+        let (name, target, timeout_ms) = match call {
+            PowerCall::List => ("list", None, POWER_CALL_TIMEOUT_MS),
+            PowerCall::Status => ("status", Some(target.as_str()), POWER_CALL_TIMEOUT_MS),
+            PowerCall::On => ("on", Some(target.as_str()), POWER_ON_TIMEOUT_MS),
         };
         let (action, input) = device.agent_input(name, target, self.features_of(device));
         let call = AgentRun {
@@ -175,7 +192,7 @@ impl Jobs {
             device: id.clone(),
             action,
             input,
-            timeout_ms: device.timeout_ms(name, POWER_CALL_TIMEOUT_MS),
+            timeout_ms: device.timeout_ms(name, timeout_ms),
             target: None,
         };
         out.push_effect(Effect::Run(run, call));
@@ -189,23 +206,27 @@ impl Jobs {
         result: &Result<i32, Failure>,
         output: &str,
     ) {
-        for query in self.power.values_mut() {
+        self.on_power_on_exit(run, result);
+        for (target, query) in &mut self.power {
             let Some((_, call)) = query.call.take_if(|(running, _)| *running == run) else {
                 continue;
             };
             match (call, result) {
                 (PowerCall::List, Ok(0)) => {
-                    if let Some(registered) = query.device().and_then(|id| self.devices.get_mut(id))
+                    if let Some(registered) = query
+                        .devices
+                        .front()
+                        .and_then(|id| self.devices.get_mut(id))
                     {
                         registered.listed = Some((now.mono, parse_host_list(output)));
                     }
                 }
                 (PowerCall::Status, Ok(EXIT_POWERED_OFF)) => {
-                    query.levels[0].pop_front();
+                    query.devices.pop_front();
+                    self.seems_off.insert(target.clone());
                 }
-                _ => {
-                    query.levels.pop_front();
-                }
+                (PowerCall::Status, Ok(0)) => query.levels.clear(),
+                _ => query.skip_device(),
             }
         }
     }

@@ -206,6 +206,94 @@ fn power_queries_list_a_device_once_and_skip_fabric_devices() {
 }
 
 #[test]
+fn any_device_that_reports_on_prevents_the_report_of_off() {
+    for (results, is_off) in [
+        ([0, 2], false),
+        ([2, 0], false),
+        ([1, 2], true),
+        ([2, 1], true),
+    ] {
+        let mut net = cluster();
+        net.configure(&["h1"], &[("a", ALL), ("b", ALL)], &["a", "b"]);
+        net.query_power();
+        for rc in results {
+            if !net.runs.is_empty() {
+                net.finish_run(rc);
+            }
+        }
+        assert_eq!(net.log().contains("h3 is off"), is_off, "{results:?}");
+    }
+}
+
+/// Returns the log of a reboot of h3, which all devices report as off and then fence.
+fn reboot_after_off(net: &mut Network) -> String {
+    net.query_power();
+    while !net.runs.is_empty() {
+        net.finish_run(2);
+    }
+    net.log();
+    net.fence_unresponsive(Action::Reboot);
+    while !net.log.iter().any(|it| it.contains("done")) {
+        net.finish_run(0);
+    }
+    net.log()
+}
+
+#[test]
+fn node_that_is_off_is_fenced_before_it_is_switched_on() {
+    let one = "h1: a off h3; h1: done h3 by h1; h1: a on h3";
+    let both = "h1: a off h3; h1: b off h3; h1: done h3 by h1; h1: a on h3; h1: b on h3";
+    for (levels, expected) in [(&[][..], one), (&["a", "b"][..], one), (&["a,b"][..], both)] {
+        let mut net = cluster();
+        net.configure(&["h1"], &[("a", ALL), ("b", ALL)], levels);
+        assert_eq!(reboot_after_off(&mut net), expected);
+    }
+}
+
+#[test]
+fn device_whose_reboot_does_not_switch_on_is_not_switched_on() {
+    let mut net = cluster();
+    let stays_off = &[("pcmk_host_list", "h3"), ("pcmk_reboot_action", "off")];
+    net.configure(&["h1"], &[("f", stays_off)], &[]);
+    assert_eq!(
+        reboot_after_off(&mut net),
+        "h1: f off h3; h1: done h3 by h1"
+    );
+    let mut net = cluster();
+    net.features.actions.remove("reboot");
+    net.configure(&["h1"], &[("f", ALL)], &[]);
+    assert_eq!(
+        reboot_after_off(&mut net),
+        "h1: f off h3; h1: done h3 by h1"
+    );
+}
+
+#[test]
+fn power_on_yields_to_fencing_and_never_undoes_it() {
+    for (target, afterwards) in [("h2", "; h1: f on h3"), ("h3", "")] {
+        let mut net = cluster();
+        net.configure(&["h1"], &[("f", ALL)], &[]);
+        reboot_after_off(&mut net);
+        net.fence("h1", target, Action::Off);
+        assert_eq!(net.log(), format!("h1: kill; h1: f off {target}"));
+        net.finish_run(0);
+        assert_eq!(net.log(), format!("h1: done {target} by h1{afterwards}"));
+    }
+}
+
+#[test]
+fn reboot_that_timed_out_is_repeated_in_the_other_form() {
+    let mut net = cluster();
+    net.configure(&["h1"], &[("f", ALL)], &[]);
+    for action in ["reboot", "off", "reboot"] {
+        net.fence_unresponsive(Action::Reboot);
+        assert_eq!(net.log(), format!("h1: f {action} h3"));
+        net.finish_run_with(Err(Failure::TimedOut("no answer".into())), "");
+        net.log();
+    }
+}
+
+#[test]
 fn fencing_kills_a_power_query() {
     let mut net = cluster();
     net.configure(&["h1"], &[("f", ALL)], &[]);
