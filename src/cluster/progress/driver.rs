@@ -8,10 +8,9 @@ use tokio::time::{sleep, timeout};
 
 use super::backlog::Backlog;
 use super::monitor::{Effect, Monitor, Observation, Peer, PeerRecord};
-use crate::cib::config::options;
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib};
-use crate::clock::{Mono, wall_s};
+use crate::clock::{Mono, effective_options, wall_s};
 use crate::coordinator;
 use crate::degradation::{self, Degradation};
 use crate::node;
@@ -126,7 +125,10 @@ impl Driver {
                 .values()
                 .filter(|it| it.id != self.raft.node());
             let input = Observation {
-                loss_timeout_ms: node::loss_timeout_ms(&state.cib, &self.timing),
+                loss_timeout_ms: node::loss_timeout_ms(
+                    effective_options(&state.cib).as_cib(),
+                    &self.timing,
+                ),
                 commit_wait_ms: now.since(awaited.1),
                 peers: others.map(|it| self.observe(now, &state.cib, it)).collect(),
             };
@@ -159,10 +161,11 @@ impl Driver {
         let id = member.id;
         let report = self.presence.progress().of_peer(id);
         let state = coordinator::state_of(cib, id).filter(|_| member.role.runs_resources());
+        let options = effective_options(cib);
         let record = state.map(|state| PeerRecord {
             is_online: NodeState::read(state).is_active(),
-            is_recoverable: !crate::terms::text::is_true(options::value(cib, "maintenance-mode"))
-                && (node::devices::fencing_enabled(cib) || state.get("lets-go") != Some("false")),
+            is_recoverable: !options.boolean("maintenance-mode")
+                && (options.fencing_enabled() || state.get("lets-go") != Some("false")),
             cause: Degradation::read(state),
             is_second_opinion: degradation::recorded_by(state) != Some(self.raft.node()),
         });
