@@ -97,6 +97,7 @@ fn renamed_resource_waits_for_the_entry_of_its_former_id() {
             "other agent" => record(&mut w, "2", "vip", "Dummy"),
             "still configured" => {
                 let primitive = Element::new("primitive").with("id", "vip");
+                let primitive = primitive.with("class", "systemd").with("type", "vip");
                 w.write(&Command::modify("resources", primitive).or_create());
             }
             "probed on h2" => record(&mut w, "2", "new", "IPaddr2"),
