@@ -312,6 +312,12 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         await_two_node_phase(&raft).await;
         node.keep_running_while_waiting();
     }
+    let transitions = coordinator.clone();
+    let is_idle = move || !transitions.status().busy;
+    supervisor.spawn(
+        "the placement of the leader",
+        (peers.clone()).place_leader(raft.clone(), presence.clone(), is_idle),
+    );
     let secrets_from = peers.clone();
     let router = Router {
         me,
