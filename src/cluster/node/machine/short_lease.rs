@@ -20,6 +20,40 @@ pub(super) fn min_address_lease_ms(timing: &Timing) -> u64 {
     2 * timing.renew_ms.min(Timing::NORMAL.renew_ms)
 }
 
+/// How long a slow link is remembered, so that addresses do not keep changing their lease.
+const SLOW_RENEWALS_MEMORY_MS: u64 = 60_000;
+
+/// How old this node's renewals are when they arrive. On a slow link a short lease has ended by
+/// then, so that an address could never run under it.
+#[derive(Debug, Default)]
+pub(super) struct RenewalDelay {
+    heard: Mono,
+    ages_ms: [u64; 5],
+    /// The highest age that all of `ages_ms` have recently reached, and when.
+    peak: (u64, Mono),
+}
+
+impl RenewalDelay {
+    /// Takes the time of the latest renewal.
+    pub(super) fn observe(&mut self, now: Mono, heard: Mono) {
+        if heard <= self.heard {
+            return;
+        }
+        self.heard = heard;
+        self.ages_ms.rotate_left(1);
+        self.ages_ms[4] = now.since(heard);
+        let sustained_ms = self.ages_ms.into_iter().min().unwrap_or(0);
+        if sustained_ms >= self.peak.0 || now.since(self.peak.1) > SLOW_RENEWALS_MEMORY_MS {
+            self.peak = (sustained_ms, now);
+        }
+    }
+
+    /// Whether renewals arrive in time for a lease of this length.
+    pub(super) fn permits(&self, lease_ms: u64) -> bool {
+        self.peak.0 < lease_ms * 3 / 4
+    }
+}
+
 fn has_time_to_wait(now: &Now) -> bool {
     now.presence.held && now.presence.until.since(now.mono) > STOP_MARGIN_MS
 }
@@ -110,5 +144,25 @@ impl Machine {
             effects.push(warn_of_expiry("stopping", &stopped));
             effects.push(Effect::Executor(Event::StopNow(stopped)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_lease_is_given_up_only_while_renewals_keep_arriving_late() {
+        let (mut delay, mut heard) = (RenewalDelay::default(), Mono(10_000));
+        let mut permits_after = |renewals: u64, age_ms: u64| {
+            for _ in 0..renewals {
+                heard = heard.plus(100);
+                delay.observe(heard.plus(age_ms), heard);
+            }
+            delay.permits(Timing::NORMAL.lease_ms)
+        };
+        assert!(permits_after(2, 3_000) && permits_after(10, 400));
+        assert!(!permits_after(10, 2_000) && !permits_after(100, 1));
+        assert!(permits_after(600, 1));
     }
 }

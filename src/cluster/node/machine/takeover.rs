@@ -64,6 +64,7 @@ pub(super) struct TakeoverState {
     pub(super) suspended_after: Option<Mono>,
     /// Whether the daemon is about to restart, for which `address-lease` leaves no time.
     is_reloading: bool,
+    renewal_delay: super::short_lease::RenewalDelay,
     /// Two-node mode: the peer's power device reports it as off.
     pub(super) peer_is_off: bool,
 }
@@ -142,14 +143,18 @@ impl Machine {
         // A new daemon needs the profile's short lease until its renewals have begun.
         let may_shorten =
             takeover.has_gate && takeover.planner.has_caught_up && !takeover.is_reloading;
-        let gated_ms = address_lease_ms(self.options.as_cib(), &timing).filter(|_| may_shorten);
+        let delay = &mut takeover.renewal_delay;
+        delay.observe(now.mono, now.presence.heard);
+        let gated_ms = address_lease_ms(self.options.as_cib(), &timing)
+            .filter(|ms| may_shorten && delay.permits(*ms));
         let short_ms = gated_ms.unwrap_or(timing.lease_ms);
         // The gate is set up only for a plan that has a short lease.
         let is_wanted = address_lease_ms(self.options.as_cib(), &timing).is_some()
             || !self.options.fencing_enabled() && timing.run_lease_ms(loss_ms) > timing.lease_ms;
         let protection = NodeProtection {
             has_device: self.has_fence_protection || is_two_node,
-            short_lease_ms: (is_wanted && !is_two_node).then_some(short_ms),
+            short_lease_ms: (is_wanted && !is_two_node && delay.permits(short_ms))
+                .then_some(short_ms),
             is_gated: gated_ms.is_some(),
         };
         let state = coordinator::state_of(&self.cib, self.settings.me);
