@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use systole_admin::analysis::doctor::inspection;
+use systole_admin::analysis::doctor::{inspection, latency};
 
 use super::service::Service;
 use crate::clock::{Mono, wall_ms};
@@ -143,6 +143,7 @@ pub(super) async fn local_report(
     let name = service.name.to_string();
     let time_ms = wall_ms();
     let disk_busy_ms = service.raft.disk_busy_ms();
+    let disk_sync_ms = service.raft.disk_sync_ms();
     let repeating_actions = service.coordinator.status().in_vain.clone();
     let state = service.raft.local();
     let watchdog = service
@@ -172,6 +173,7 @@ pub(super) async fn local_report(
                         &node,
                         &agent_env.path(),
                     ))),
+                    false if agent == latency::DISK_SYNC_KEY => Some(disk_sync_ms.to_string()),
                     false => agent_digest(&agent_env, agent),
                 };
                 (agent.clone(), value)

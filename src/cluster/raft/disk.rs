@@ -19,6 +19,8 @@ struct DiskState {
     durable: Option<u64>,
     /// When the pending writes last made progress; `None` if no write is pending.
     busy_since: Option<Mono>,
+    /// Smoothed duration of the recent writes.
+    sync_ms: u64,
     /// Error of a failed write that was already reported as successful.
     failed: Option<String>,
 }
@@ -55,6 +57,11 @@ impl DiskProgress {
         self.state.borrow().busy_since.map_or(0, |at| now.since(at))
     }
 
+    /// Returns how long the recent writes took, in milliseconds.
+    pub(crate) fn sync_ms(&self) -> u64 {
+        self.state.borrow().sync_ms
+    }
+
     /// Returns the error of a failed write that was reported to openraft as successful.
     pub(super) fn failure(&self) -> Option<String> {
         self.state.borrow().failed.clone()
@@ -78,6 +85,9 @@ impl DiskProgress {
     /// Records that entries up to `last` are durable. `newest` is the last entry submitted.
     pub(super) fn record_durable(&self, last: u64, newest: Option<u64>) {
         self.state.send_modify(|state| {
+            if let Some(since) = state.busy_since {
+                state.sync_ms = (3 * state.sync_ms + Mono::now().since(since)) / 4;
+            }
             state.durable = state.durable.max(Some(last));
             state.busy_since = (state.durable < newest).then(Mono::now);
         });

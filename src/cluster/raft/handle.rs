@@ -228,6 +228,12 @@ impl Raft {
         self.inner.log.disk_progress().stalled_ms(Mono::now())
     }
 
+    /// Returns how long the recent writes to the log took, in milliseconds.
+    #[doc(hidden)]
+    pub fn disk_sync_ms(&self) -> u64 {
+        self.inner.log.disk_progress().sync_ms()
+    }
+
     /// Returns this node's id.
     pub fn node(&self) -> NodeId {
         self.inner.me

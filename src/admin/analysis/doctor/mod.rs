@@ -7,6 +7,8 @@
 mod config;
 #[doc(hidden)]
 pub mod inspection;
+#[doc(hidden)]
+pub mod latency;
 mod load_balancer;
 mod nodes;
 pub(crate) mod packages;
@@ -75,6 +77,7 @@ pub fn run_all_checks(input: &DoctorInput<'_>) -> Vec<Finding> {
     found.extend(watchdog::findings(input));
     found.extend(stop_budgets::findings(input));
     found.extend(nodes::findings(input));
+    found.extend(latency::findings(input));
     found.extend(prerequisites::findings(input));
     found.extend(sbd::findings(input));
     found.extend(load_balancer::findings(input));
@@ -92,6 +95,7 @@ pub fn health_report_request(facts: &Facts, cluster: &ClusterStatus) -> HealthRe
     if !agents.is_empty() {
         agents.push(prerequisites::REPORT_KEY.to_owned());
     }
+    agents.push(latency::DISK_SYNC_KEY.to_owned());
     let names = cluster.members.iter().map(|it| it.name.to_string());
     HealthReportRequest {
         agents,
