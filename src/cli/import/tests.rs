@@ -111,6 +111,7 @@ fn corosync_conf_becomes_init_and_join_steps() {
             "systole init --name n1 --address 192.0.2.1:5500 --address [2001:db8::1]:5500 --cluster web",
             "systole join --name n2 --address 192.0.2.2:5500 TOKEN   # get the token with: systole token",
             "profile = \"wan\" in /etc/systole/systole.toml of each node, or systole daemon --profile wan",
+            "crm configure property node-loss-timeout=10000ms",
             "crm cluster two-node on   # needs fence devices; otherwise: systole token --role witness",
         ]
     );
