@@ -1,7 +1,7 @@
 //! Async driver for the executor: one loop that steps the state machine, and one task per running
 //! agent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +18,7 @@ use crate::process::{self, ControlGroup, secrets};
 use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Standard, Term, Verb};
 
 use super::agent::find::{self, AgentLookupError};
+use super::agent::systemd::UnitAdopter;
 use super::agent::{AgentEnvironment, lsb, ocf, systemd};
 use super::agent_output::{self, AgentOutputStore, RunOutput};
 use super::call_ids::CallIdAllocator;
@@ -121,9 +122,16 @@ pub struct Handle {
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
     attributes: Arc<OnceLock<AttributeReader>>,
+    units: UnitAdopter,
 }
 
 impl Handle {
+    /// Sets the resources that the cluster manages on this node, without instance numbers.
+    #[doc(hidden)]
+    pub fn set_managed_resources(&self, managed: BTreeSet<RscId>) {
+        self.units.set_managed(managed);
+    }
+
     /// Lets health checks read node attributes without a process.
     #[doc(hidden)]
     pub fn set_attribute_reader<F>(&self, read: impl Fn(String) -> F + Send + Sync + 'static)
@@ -245,7 +253,9 @@ pub fn start_with_agent_registry(
     let mut machine = Machine::new(config.limit, first_call);
     let (journal_store, journal) = JournalStore::open(registry_dir.join("operations"));
     machine.journal = journal;
+    let units = UnitAdopter::spawn(Arc::clone(&agent_env));
     let driver = ExecutorDriver {
+        units: units.clone(),
         machine,
         journal_store,
         newest_term,
@@ -279,6 +289,7 @@ pub fn start_with_agent_registry(
             local,
             steps,
             attributes,
+            units,
         },
         outbox,
     )
@@ -339,6 +350,7 @@ struct ExecutorDriver {
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
     attributes: Arc<OnceLock<AttributeReader>>,
+    units: UnitAdopter,
     guard: Option<GuardNotifier>,
     ready: Option<PreStartHook>,
 }
@@ -490,6 +502,11 @@ impl ExecutorDriver {
         let (registry_dir, agent_output) =
             (self.registry_dir.clone(), Arc::clone(&self.agent_output));
         self.local.add_lease_parameters(&mut call);
+        if self.machine.is_isolated {
+            systemd::mark_urgent(&mut call);
+        }
+        self.units.begin(&call);
+        let unit = systemd::is_unit(&call.agent).then(|| (self.units.clone(), call.clone()));
         let local = Arc::clone(&self.local);
         let attributes = self.attributes.get().cloned();
         let observed = local.begin_observation(&call, group.as_ref());
@@ -541,7 +558,10 @@ impl ExecutorDriver {
             if let Some(kill) = abort_start.filter(|_| outcome.rc == OcfExit::NOT_RUNNING) {
                 let _ = tokio::task::spawn_blocking(kill).await;
             }
-            local.observe(&observed, &outcome);
+            local.observe(&agent_env, &observed, &outcome);
+            if let Some((units, call)) = unit {
+                units.end(&call, &outcome);
+            }
             if let Some(group) = group.filter(|_| is_stop) {
                 group.remove();
             }

@@ -6,14 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::agent::systemd;
+use super::agent::{AgentEnvironment, systemd};
 use super::containment::{self, CgroupOwnerState, Process, ProcessTable, Ticks};
 use super::types::{Invocation, Outcome};
 use crate::process::ControlGroup;
 use crate::terms::{ExecStatus, RscId, Verb};
-
-/// The parent cgroup of systemd services.
-const SYSTEM_SLICE: &str = "/sys/fs/cgroup/system.slice";
 
 /// If a process outside the cgroup is still alive this many seconds after the start, it is assumed
 /// to be part of the service. The resource then counts as not contained even after that process
@@ -143,12 +140,14 @@ impl LocalResourceTracker {
         group: Option<&ControlGroup>,
     ) -> CallObservation {
         self.update_stop_time(call);
-        let cgroup = match systemd::is_unit(&call.agent) {
-            true => {
-                let unit = format!("{}.service", call.agent.kind.trim_end_matches(".service"));
-                Some(Path::new(SYSTEM_SLICE).join(unit))
+        let is_process =
+            call.agent.provider.as_deref() == Some("systole") && call.agent.kind == "process";
+        let cgroup = match group.map(|group| group.path().to_owned()) {
+            _ if systemd::is_unit(&call.agent) => {
+                Some(ServiceCgroup::Unit(systemd::unit_name(&call.agent.kind)))
             }
-            false => group.map(|group| group.path().to_owned()),
+            path if is_process => path.map(ServiceCgroup::Child),
+            path => path.map(ServiceCgroup::Agent),
         };
         self.begin_observation_in(&call.rsc, &call.task, cgroup, Ticks::now())
     }
@@ -157,18 +156,19 @@ impl LocalResourceTracker {
         &self,
         rsc: &RscId,
         task: &Verb,
-        cgroup: Option<PathBuf>,
+        cgroup: Option<ServiceCgroup>,
         now: Ticks,
     ) -> CallObservation {
         if let Some(cgroup) = cgroup.as_ref().filter(|_| *task == Verb::Start) {
-            containment::set_verified(cgroup, false);
+            if let ServiceCgroup::Agent(path) = cgroup {
+                containment::set_verified(path, false);
+            }
             let mut state = self.state();
-            state
-                .start_ends
-                .insert(cgroup_file_name(cgroup), Ticks(u64::MAX));
+            state.start_ends.insert(cgroup.name(), Ticks(u64::MAX));
             state.evidence.remove(rsc);
             state.strays.remove(rsc);
-            state.has_changed |= state.contained.remove(rsc);
+            let is_child = matches!(cgroup, ServiceCgroup::Child(_));
+            state.has_changed |= set_membership(&mut state.contained, rsc, is_child);
         }
         CallObservation {
             rsc: rsc.clone(),
@@ -179,35 +179,56 @@ impl LocalResourceTracker {
     }
 
     /// Decides whether a resource is contained, after its start or monitor has found it running.
-    pub(super) fn observe(&self, call: &CallObservation, outcome: &Outcome) {
-        self.observe_at(call, outcome, Ticks::now());
+    pub(super) fn observe(
+        &self,
+        agent_env: &AgentEnvironment,
+        call: &CallObservation,
+        outcome: &Outcome,
+    ) {
+        let path = call.cgroup.as_ref().and_then(|cgroup| match cgroup {
+            ServiceCgroup::Agent(path) | ServiceCgroup::Child(path) => Some(path.clone()),
+            ServiceCgroup::Unit(unit) => systemd::containing_cgroup(agent_env, unit),
+        });
+        self.observe_at(call, path.as_deref(), outcome, Ticks::now());
     }
 
-    fn observe_at(&self, call: &CallObservation, outcome: &Outcome, now: Ticks) {
+    fn observe_at(
+        &self,
+        call: &CallObservation,
+        path: Option<&Path>,
+        outcome: &Outcome,
+        now: Ticks,
+    ) {
         let is_running =
             outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
         let Some(cgroup) = &call.cgroup else { return };
         let mut state = self.state();
         match call.task {
-            Verb::Start if is_running => {
-                state.examine_start(call, cgroup);
-                state.start_ends.insert(cgroup_file_name(cgroup), now);
+            Verb::Start if is_running => drop(state.start_ends.insert(cgroup.name(), now)),
+            Verb::Start => {
+                state.start_ends.remove(&cgroup.name());
+                return;
             }
-            Verb::Start => drop(state.start_ends.remove(&cgroup_file_name(cgroup))),
             Verb::Monitor if is_running => {
-                state
-                    .start_ends
-                    .entry(cgroup_file_name(cgroup))
-                    .or_insert(Ticks(0));
-                state.update_containment(&call.rsc, cgroup);
+                state.start_ends.entry(cgroup.name()).or_insert(Ticks(0));
             }
-            _ => {}
+            _ => return,
+        }
+        match (cgroup, path) {
+            (_, None) => state.has_changed |= state.contained.remove(&call.rsc),
+            (ServiceCgroup::Child(_), Some(path)) => {
+                (state.evidence).insert(call.rsc.clone(), ContainmentEvidence::Verified);
+                state.update_containment(&call.rsc, path);
+            }
+            (_, Some(path)) if call.task == Verb::Start => state.examine_start(call, path),
+            (_, Some(path)) => state.update_containment(&call.rsc, path),
         }
     }
 }
 
 impl State {
     fn examine_start(&mut self, call: &CallObservation, cgroup: &Path) {
+        containment::set_verified(cgroup, false);
         let owner = |name: &str| match *self.start_ends.get(name)? >= call.began {
             true => Some(CgroupOwnerState::Starting),
             false => Some(CgroupOwnerState::Running),
@@ -275,13 +296,31 @@ impl State {
 pub(super) struct CallObservation {
     rsc: RscId,
     task: Verb,
-    cgroup: Option<PathBuf>,
+    cgroup: Option<ServiceCgroup>,
     began: Ticks,
 }
 
-fn cgroup_file_name(cgroup: &Path) -> String {
-    let name = cgroup.file_name().unwrap_or_default();
-    name.to_string_lossy().into_owned()
+/// The cgroup in which a resource's service is expected.
+enum ServiceCgroup {
+    /// That of its agent, which may have another daemon run the service.
+    Agent(PathBuf),
+    /// That of `ocf:systole:process`, whose service is its own child.
+    Child(PathBuf),
+    /// That of this unit. Only systemd knows its path, once the unit runs.
+    Unit(String),
+}
+
+impl ServiceCgroup {
+    /// Returns the last component of the path.
+    fn name(&self) -> String {
+        match self {
+            Self::Agent(path) | Self::Child(path) => {
+                let name = path.file_name().unwrap_or_default();
+                name.to_string_lossy().into_owned()
+            }
+            Self::Unit(unit) => unit.clone(),
+        }
+    }
 }
 
 /// Adds `rsc` to the set or removes it, and returns whether the set changed.

@@ -80,7 +80,7 @@ pub struct Machine {
     lease: Option<Mono>,
     /// Whether this node acts without quorum. All commands then come from this node's own
     /// coordinator, and the terms of other nodes are ignored.
-    is_isolated: bool,
+    pub(super) is_isolated: bool,
     /// IP addresses behind a closed gate, and since when.
     suspended: BTreeMap<RscId, Mono>,
     /// Loaded and saved by the driver.

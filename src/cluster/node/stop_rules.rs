@@ -64,7 +64,7 @@ pub(crate) struct NodeProtection {
 enum Containment {
     /// A virtual IP address: removing it takes milliseconds.
     Address,
-    /// The resource can always be stopped by killing its processes.
+    /// A bundled agent that runs no service of the operator's, so it stops at once or is killed.
     Always,
     /// The resource can be stopped by killing its processes, provided that the executor has seen
     /// the service run inside the resource's cgroup.
@@ -142,6 +142,17 @@ impl StopRules {
     pub(crate) fn initial_commitment(&self, resource: &str) -> Option<ExpiryCommitment> {
         let rule = self.rules.get(&RscId::from(resource))?;
         Some(self.commitment(rule, rule.own_budget_ms(false), 1))
+    }
+
+    /// Returns the resources that the cluster manages on this node.
+    #[doc(hidden)]
+    pub fn managed_resources(&self) -> BTreeSet<RscId> {
+        self.resources_where(|rule| rule.on_loss != LeaseExpiryAction::Keep)
+    }
+
+    fn resources_where(&self, matches: impl Fn(&StopRule) -> bool) -> BTreeSet<RscId> {
+        let rules = self.rules.iter().filter(|(_, rule)| matches(rule));
+        rules.map(|(id, _)| id.clone()).collect()
     }
 
     /// Returns the commitment for each resource that may be running on the node. Stop budgets add
@@ -256,7 +267,7 @@ fn build_rule(
         Containment::Never
     } else if is_address {
         Containment::Address
-    } else if rsc.agent.provider.as_deref() == Some("systole") {
+    } else if rsc.agent.provider.as_deref() == Some("systole") && kind != "process" {
         Containment::Always
     } else {
         Containment::IfObserved

@@ -99,7 +99,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     );
     let socket = socket_path(&paths.data);
     let (jobs, inbox) = mpsc::channel::<(GuardJob, mpsc::Sender<Progress>)>();
-    let node = config.name.clone();
+    let watcher_env = agent_env.clone();
     let gate = Gate::start(&paths.data);
     let watcher = std::thread::spawn(move || {
         if let Err(e) = process::set_realtime_priority() {
@@ -113,11 +113,16 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
             |job| {
                 // The guard is in the daemon's cgroup, so it finds the resources' cgroups relative to
                 // its own.
-                let groups = ControlGroup::base(node.as_str());
+                let groups = ControlGroup::base(watcher_env.node.as_str());
                 let deadlines = stopping::kill_deadlines(&job.tasks);
                 let (progress, reports) = mpsc::channel();
                 jobs.send((job, progress)).is_ok()
-                    && stopping::enforce_deadlines(groups.as_ref(), deadlines, &reports)
+                    && stopping::enforce_deadlines(
+                        &watcher_env,
+                        groups.as_ref(),
+                        deadlines,
+                        &reports,
+                    )
             },
         )
     });

@@ -14,7 +14,7 @@ use crate::clock::Mono;
 use crate::executor::agent::{AgentEnvironment, systemd};
 use crate::executor::{self, Invocation};
 use crate::process::{self, ControlGroup};
-use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
+use crate::terms::{AgentName, ExecStatus, OcfExit, RscId, Verb};
 
 /// Timeout for removing an address. The watchdog gets no keepalives meanwhile.
 const ADDRESS_TIMEOUT_MS: u64 = 1_000;
@@ -30,30 +30,34 @@ pub(super) enum Progress {
     Finished(bool),
 }
 
-/// When each resource's cgroup is to be killed.
-pub(super) fn kill_deadlines(tasks: &[StopTask]) -> BTreeMap<RscId, Mono> {
-    let each = tasks
-        .iter()
-        .filter_map(|task| Some((task.call.rsc.clone(), task.kill_at?)));
-    each.collect()
+/// When each resource's cgroup is to be killed, and its agent.
+type KillDeadlines = BTreeMap<RscId, (Mono, AgentName)>;
+
+pub(super) fn kill_deadlines(tasks: &[StopTask]) -> KillDeadlines {
+    let entry = |StopTask { call, kill_at, .. }: &StopTask| {
+        Some((call.rsc.clone(), ((*kill_at)?, call.agent.clone())))
+    };
+    tasks.iter().filter_map(entry).collect()
 }
 
 /// Kills cgroups at their deadlines until the job is finished, and returns its result. It touches
-/// no disk and starts no process, so it meets the deadlines even if agents hang.
+/// no disk and starts no process, so it meets the deadlines even if agents or systemd hang.
 pub(super) fn enforce_deadlines(
+    agent_env: &AgentEnvironment,
     groups: Option<&ControlGroup>,
-    mut deadlines: BTreeMap<RscId, Mono>,
+    mut deadlines: KillDeadlines,
     progress: &Receiver<Progress>,
 ) -> bool {
     loop {
         let now = Mono::now();
-        for (rsc, _) in deadlines.extract_if(.., |_, at| *at <= now) {
+        for (rsc, (_, agent)) in deadlines.extract_if(.., |_, (at, _)| *at <= now) {
+            systemd::kill_cgroup(agent_env, &agent);
             // Errors are ignored here: the agent thread repeats the kill and logs them.
             let _ = groups
                 .and_then(|base| base.child(rsc.as_str()))
                 .map(|it| it.kill());
         }
-        let next = deadlines.values().min();
+        let next = deadlines.values().map(|(at, _)| at).min();
         match progress.recv_timeout(next.map_or(Duration::from_secs(60), |at| at.wait_from(now))) {
             Ok(Progress::Done(rsc)) => drop(deadlines.remove(&rsc)),
             Ok(Progress::Finished(stopped)) => return stopped,
@@ -207,7 +211,7 @@ impl ResourceStopper<'_> {
         end: impl Future<Output = ()>,
     ) -> bool {
         let call = &task.call;
-        let invocation = Invocation {
+        let mut invocation = Invocation {
             agent: call.agent.clone(),
             rsc: call.rsc.clone(),
             task: verb.clone(),
@@ -215,6 +219,7 @@ impl ResourceStopper<'_> {
             timeout_ms,
             kill_process_only: false,
         };
+        systemd::mark_urgent(&mut invocation);
         let outcome =
             executor::driver::run_agent(self.agent_env, invocation, None, None, end).await;
         // An agent that was interrupted has no exit status; `rc` is then OK.
@@ -244,7 +249,7 @@ mod tests {
     use crate::agent_env;
     use crate::guard::StopCall;
     use crate::rpc::Paths;
-    use crate::terms::{AgentName, NodeName};
+    use crate::terms::NodeName;
 
     /// A test agent. Its start action leaves a process behind that its stop action does not kill.
     /// With `hang=1`, the stop action waits for that process.
@@ -341,7 +346,12 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
                 &job,
                 &progress,
             );
-            assert!(enforce_deadlines(None, BTreeMap::new(), &reports));
+            assert!(enforce_deadlines(
+                &self.agent_env,
+                None,
+                BTreeMap::new(),
+                &reports
+            ));
             let mut attempts = 0..1000;
             while names.iter().any(|rsc| self.runs(rsc.as_str())) {
                 assert!(attempts.next().is_some(), "a process is left");

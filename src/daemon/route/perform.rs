@@ -44,6 +44,8 @@ impl Router {
                     .lock()
                     .expect("lock is not poisoned")
                     .send_stop_plan(plan);
+                self.executor
+                    .set_managed_resources(rules.managed_resources());
                 self.reports.set_rules(rules);
             }
             Effect::LossTimeout(ms) => self

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use rustix::process::{Pid, Signal};
 
@@ -21,6 +22,24 @@ impl ControlGroup {
         let own = std::fs::read_to_string("/proc/self/cgroup").ok()?;
         let base = base_path(&mounts, &own)?.join(file_name(name));
         make_dir(&base)
+    }
+
+    /// Returns the existing cgroup with this path relative to the root of the hierarchy.
+    #[doc(hidden)]
+    pub fn find(path: &str) -> Option<Self> {
+        // Reading the mounts is slow on a host with many containers.
+        static ROOT: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
+            let mounts = std::fs::read_to_string("/proc/self/mountinfo").ok()?;
+            base_path(&mounts, "0::/")
+        });
+        let path = ROOT.as_ref()?.join(path.trim_start_matches('/'));
+        path.join("cgroup.procs").exists().then_some(Self { path })
+    }
+
+    /// Returns the cgroup in this directory.
+    #[doc(hidden)]
+    pub fn at(path: PathBuf) -> Self {
+        Self { path }
     }
 
     /// Returns a resource's cgroup, creating it if necessary.
@@ -52,19 +71,31 @@ impl ControlGroup {
             .collect()
     }
 
-    /// Kills all processes in the cgroup.
+    /// Returns the PIDs in the cgroup and its descendants.
+    fn all_pids(&self) -> Vec<i32> {
+        let entries = std::fs::read_dir(&self.path)
+            .into_iter()
+            .flatten()
+            .flatten();
+        let children = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+        let mut pids = self.pids();
+        pids.extend(children.flat_map(|it| Self::at(it.path()).all_pids()));
+        pids
+    }
+
+    /// Kills all processes in the cgroup and its descendants.
     pub fn kill(&self) -> io::Result<()> {
         let killed = std::fs::write(self.path.join("cgroup.kill"), "1");
         if killed.is_err() {
             // Before Linux 5.14: kill individually, and repeat to catch new forks.
             for _ in 0..10 {
-                for pid in self.pids().into_iter().filter_map(Pid::from_raw) {
+                for pid in self.all_pids().into_iter().filter_map(Pid::from_raw) {
                     let _ = rustix::process::kill_process(pid, Signal::KILL);
                 }
             }
         }
         killed.or_else(|error| {
-            if self.pids().is_empty() {
+            if self.all_pids().is_empty() {
                 Ok(())
             } else {
                 Err(error)

@@ -2,10 +2,15 @@
 //!
 //! A start or stop request immediately returns a *job*, whose result arrives later in a signal.
 //! While the cluster manages a unit, a drop-in disables automatic restarts, because the cluster
-//! decides whether and where to recover it.
+//! decides whether and where to recover it. A restart of systemd or of the bus is not a failure of
+//! the unit: every action reconnects and continues until its timeout.
+
+mod adoption;
+mod bus;
+mod cgroup;
+mod drop_in;
 
 use std::future::Future;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use tokio_stream::StreamExt as _;
@@ -17,46 +22,26 @@ use crate::terms::{AgentName, ExecStatus, OcfExit, Standard, Verb, span};
 
 use super::AgentEnvironment;
 
-#[zbus::proxy(
-    interface = "org.freedesktop.systemd1.Manager",
-    default_service = "org.freedesktop.systemd1",
-    default_path = "/org/freedesktop/systemd1"
-)]
-trait Manager {
-    fn load_unit(&self, name: &str) -> zbus::Result<OwnedObjectPath>;
-    fn start_unit(&self, name: &str, mode: &str) -> zbus::Result<OwnedObjectPath>;
-    fn stop_unit(&self, name: &str, mode: &str) -> zbus::Result<OwnedObjectPath>;
-    fn kill_unit(&self, name: &str, whom: &str, signal: i32) -> zbus::Result<()>;
-    fn reload(&self) -> zbus::Result<()>;
-    fn subscribe(&self) -> zbus::Result<()>;
-    #[zbus(signal)]
-    fn job_removed(
-        &self,
-        id: u32,
-        job: OwnedObjectPath,
-        unit: &str,
-        result: &str,
-    ) -> zbus::Result<()>;
-}
-
-#[zbus::proxy(
-    interface = "org.freedesktop.systemd1.Unit",
-    default_service = "org.freedesktop.systemd1"
-)]
-trait Unit {
-    #[zbus(property(emits_changed_signal = "false"))]
-    fn active_state(&self) -> zbus::Result<String>;
-    #[zbus(property(emits_changed_signal = "false"))]
-    fn load_state(&self) -> zbus::Result<String>;
-    #[zbus(property(emits_changed_signal = "false"))]
-    fn condition_result(&self) -> zbus::Result<bool>;
-}
+pub(crate) use adoption::UnitAdopter;
+use bus::{ManagerProxy, UnitProxy};
+pub(crate) use cgroup::containing_cgroup;
+#[doc(hidden)]
+pub use cgroup::kill_cgroup;
 
 /// Internal action that kills a unit if the unit has not stopped by the stop deadline. No agent
 /// implements this action.
 pub const KILL: &str = "kill";
 
 const SIGKILL: i32 = 9;
+
+/// The parameter that [`mark_urgent`] adds.
+const URGENT_PARAMETER: &str = "CRM_meta_lease_expired";
+
+/// Interval at which a job is polled, because its signal is lost if systemd or the bus restarts.
+const JOB_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How long the result of a stop waits for the reload that follows it, in milliseconds.
+const RELOAD_WAIT_MS: u64 = 5_000;
 
 /// Whether an agent is a systemd unit. An agent of class `service` is not a unit if an init script
 /// with the same name exists.
@@ -75,6 +60,15 @@ pub fn metadata_text(agent: &AgentName) -> String {
     super::metadata::generate(&agent.kind, "systemd", (&text, &text), ("100s", "60s"))
 }
 
+/// Marks an action on a unit as part of the stop plan. It then does not reload systemd, which would
+/// serve no other stop meanwhile. The removal of the drop-in takes effect with the next reload.
+#[doc(hidden)]
+pub fn mark_urgent(call: &mut Invocation) {
+    if is_unit(&call.agent) {
+        call.params.push((URGENT_PARAMETER.into(), "true".into()));
+    }
+}
+
 /// Runs one action on a unit.
 pub async fn run(
     agent_env: &AgentEnvironment,
@@ -84,106 +78,271 @@ pub async fn run(
     let started = Mono::now();
     let limit = Duration::from_millis(call.timeout_ms);
     let unit = unit_name(&call.agent.kind);
+    let mut action = UnitAction {
+        agent_env,
+        call,
+        unit: &unit,
+        job: None,
+        bus_error: None,
+    };
+    let mut stop = std::pin::pin!(stop);
     let mut outcome = tokio::select! {
-        outcome = run_action(agent_env, call, &unit) => outcome.unwrap_or_else(|error| {
-            let reason = format!(
-                "systemd request for {unit} failed: {error}; check that `systemctl status {unit}` \
-                 works"
-            );
-            Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
-        }),
+        outcome = action.run() => outcome,
         () = tokio::time::sleep(limit), if call.timeout_ms > 0 => {
             let within = span::readable(call.timeout_ms);
-            let reason = format!("systemd {} job for {unit} timed out: it did not end within {within}", call.task);
+            let mut reason = format!("systemd {} job for {unit} timed out: it did not end within {within}", call.task);
+            reason.extend(action.bus_error.map(|error| format!("; last D-Bus error: {error}")));
             Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
         }
-        () = stop => Outcome {
+        () = &mut stop => Outcome {
             killed: true,
             ..Outcome::failed(ExecStatus::Cancelled, OcfExit::OK, String::new())
         },
     };
+    if call.task == Verb::Stop && outcome.status == ExecStatus::Done {
+        let left_ms = started.plus(call.timeout_ms).since(Mono::now());
+        let wait = Duration::from_millis(left_ms.min(RELOAD_WAIT_MS));
+        tokio::select! {
+            biased;
+            _ = tokio::time::timeout(wait, release(agent_env, call, &unit)) => {}
+            () = stop => {}
+        }
+    }
     outcome.run_ms = Mono::now().since(started);
     outcome
 }
 
-async fn run_action(
-    agent_env: &AgentEnvironment,
-    call: &Invocation,
-    unit: &str,
-) -> zbus::Result<Outcome> {
-    let bus = match &agent_env.bus {
-        None => zbus::Connection::system().await?,
-        Some(address) => {
-            zbus::connection::Builder::address(address.as_str())?
-                .build()
-                .await?
+/// Returns control of a stopped unit to systemd. Until then, a killed unit must not be restarted.
+async fn release(agent_env: &AgentEnvironment, call: &Invocation, unit: &str) {
+    cgroup::forget(agent_env, unit);
+    let is_urgent = call.params.iter().any(|(name, _)| name == URGENT_PARAMETER);
+    if drop_in::remove(agent_env, unit)
+        && !is_urgent
+        && let Ok(manager) = ManagerProxy::connect(agent_env).await
+    {
+        // A restarting systemd reloads anyway.
+        let _ = manager.reload().await;
+    }
+}
+
+/// An action in progress. It outlives connections to the bus.
+struct UnitAction<'a> {
+    agent_env: &'a AgentEnvironment,
+    call: &'a Invocation,
+    unit: &'a str,
+    /// The job, once systemd has accepted it. It is not requested again.
+    job: Option<OwnedObjectPath>,
+    bus_error: Option<zbus::Error>,
+}
+
+impl UnitAction<'_> {
+    async fn run(&mut self) -> Outcome {
+        loop {
+            let error = match self.attempt().await {
+                Ok(outcome) => return outcome,
+                Err(error) => error,
+            };
+            let unit = self.unit;
+            // The unit directory exists if systemd manages this machine.
+            if !bus::is_transient(&error) || !self.agent_env.units.is_dir() {
+                let reason = format!(
+                    "systemd request for {unit} failed: {error}; check that `systemctl status \
+                     {unit}` works"
+                );
+                return Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason);
+            }
+            if self.bus_error.is_none() {
+                tracing::info!(
+                    resource = %self.call.rsc,
+                    %error,
+                    "systemd request for {unit} failed; retrying: {error}"
+                );
+            }
+            self.bus_error = Some(error);
+            tokio::time::sleep(bus::RETRY_DELAY).await;
         }
-    };
-    let manager = ManagerProxy::new(&bus).await?;
-    match &call.task {
-        Verb::Start => {
-            if let Some(error) =
-                load_error(&self::unit_proxy(&bus, &manager, unit).await?, unit).await?
-            {
+    }
+
+    /// Continues the action on a new connection.
+    async fn attempt(&mut self) -> zbus::Result<Outcome> {
+        let task = self.call.task.as_str();
+        if task == KILL {
+            kill_cgroup(self.agent_env, &self.call.agent);
+        }
+        let manager = ManagerProxy::connect(self.agent_env).await?;
+        let unit = manager.unit(self.unit).await?;
+        match task {
+            "start" => self.start(&manager, &unit).await,
+            "stop" => {
+                // An active unit stays active when its unit file is broken or removed. The unit can
+                // still be stopped in that case.
+                if load_error(&unit, self.unit).await?.is_some() && is_inactive(&unit).await? {
+                    return Ok(Outcome::done(0));
+                }
+                self.run_job(&manager, &unit, "stop").await
+            }
+            KILL => {
+                // systemd unloads inactive units and cannot kill a unit that is not loaded.
+                if is_inactive(&unit).await? {
+                    return Ok(Outcome::done(0));
+                }
+                // The processes may be gone already. The stop job decides the result.
+                let _ = manager.kill_unit(self.unit, "all", SIGKILL).await;
+                self.run_job(&manager, &unit, "stop").await
+            }
+            "monitor" | "status" => self.monitor(&unit).await,
+            other => {
+                let reason = format!("a systemd unit has no action `{other}`");
+                Ok(Outcome::failed(
+                    ExecStatus::Error,
+                    OcfExit::UNIMPLEMENTED,
+                    reason,
+                ))
+            }
+        }
+    }
+
+    async fn start(
+        &mut self,
+        manager: &ManagerProxy<'static>,
+        unit: &UnitProxy<'_>,
+    ) -> zbus::Result<Outcome> {
+        if self.job.is_none() {
+            if let Some(error) = load_error(unit, self.unit).await? {
                 return Ok(error);
             }
-            install_drop_in(agent_env, &manager, unit).await?;
-            let outcome = tokio::select! {
-                outcome = run_job(&manager, "start", unit) => outcome?,
-                outcome = remove_drop_in_on_shutdown(agent_env, &bus, &manager, unit) => outcome?,
+            drop_in::write(self.agent_env, self.unit);
+            manager.reload().await?;
+            drop_in::start_target(manager).await?;
+        }
+        let outcome = self.run_job(manager, unit, "start").await?;
+        if outcome.rc == OcfExit::OK {
+            if read_state(unit).await?.0 == UnitActivity::Active {
+                self.record_cgroup(unit).await?;
+            } else if !unit.condition_result().await? {
+                return Ok(skipped_start_outcome(self.unit));
+            }
+        }
+        Ok(outcome)
+    }
+
+    async fn record_cgroup(&self, unit: &UnitProxy<'_>) -> zbus::Result<()> {
+        if self.unit.ends_with(".service") {
+            let control_group = match unit.control_group().await {
+                Err(error) if bus::is_transient(&error) => return Err(error),
+                result => result.unwrap_or_default(),
             };
-            let unit_now = self::unit_proxy(&bus, &manager, unit).await?;
-            let is_active = UnitActivity::from_active_state(&unit_now.active_state().await?)
-                == UnitActivity::Active;
-            if outcome.rc == OcfExit::OK && !is_active && !unit_now.condition_result().await? {
-                return Ok(skipped_start_outcome(unit));
+            cgroup::record(self.agent_env, self.unit, &control_group);
+        }
+        Ok(())
+    }
+
+    /// Starts or stops the unit and waits for the job to finish.
+    async fn run_job(
+        &mut self,
+        manager: &ManagerProxy<'static>,
+        unit: &UnitProxy<'_>,
+        verb: &str,
+    ) -> zbus::Result<Outcome> {
+        // Subscribe first: the job may finish before its path is returned.
+        manager
+            .subscribe()
+            .await
+            .or_else(ignore_already_subscribed)?;
+        let mut removed_jobs = manager.receive_job_removed().await?;
+        if self.job.is_none() {
+            self.job = Some(match verb {
+                "start" => manager.start_unit(self.unit, "replace").await?,
+                _ => manager.stop_unit(self.unit, "replace").await?,
+            });
+        }
+        let signalled = async {
+            while let Some(signal) = removed_jobs.next().await {
+                let signal = signal.args()?;
+                if self.job.as_ref() == Some(&signal.job) {
+                    return Ok(job_outcome(verb, self.unit, signal.result));
+                }
             }
-            Ok(outcome)
+            Err(zbus::Error::Failure("the connection was closed".into()))
+        };
+        tokio::select! {
+            biased;
+            outcome = signalled => outcome,
+            outcome = self.poll_job(manager, unit, verb) => outcome,
         }
-        Verb::Stop => {
-            // The drop-in makes the unit stop after the cluster service. If the cluster service is
-            // stopping too, the two stops would deadlock, so remove the drop-in first.
-            remove_drop_in(agent_env, &manager, unit).await?;
-            // An active unit stays active when its unit file is broken or removed. The unit can
-            // still be stopped in that case.
-            let proxy = self::unit_proxy(&bus, &manager, unit).await?;
-            if load_error(&proxy, unit).await?.is_some()
-                && UnitActivity::from_active_state(&proxy.active_state().await?)
-                    == UnitActivity::Inactive
-            {
-                return Ok(Outcome::done(0));
+    }
+
+    /// Waits until the unit has no job, and derives the result from its state. At shutdown, also
+    /// removes the drop-in, so that the job and the daemon do not wait for each other.
+    async fn poll_job(
+        &self,
+        manager: &ManagerProxy<'static>,
+        unit: &UnitProxy<'_>,
+        verb: &str,
+    ) -> zbus::Result<Outcome> {
+        let (name, mut is_unblocked) = (self.unit, false);
+        loop {
+            tokio::time::sleep(JOB_POLL_INTERVAL).await;
+            if unit.has_job().await? {
+                if !is_unblocked && drop_in::blocks_job(self.agent_env, manager, name).await? {
+                    drop_in::remove(self.agent_env, name);
+                    manager.reload().await?;
+                    is_unblocked = true;
+                }
+                continue;
             }
-            run_job(&manager, "stop", unit).await
+            return Ok(match (verb, read_state(unit).await?) {
+                (_, (UnitActivity::Transitioning, _)) => continue,
+                ("start", (UnitActivity::Active, _)) | ("stop", (UnitActivity::Inactive, _)) => {
+                    Outcome::done(0)
+                }
+                (_, (_, state)) => {
+                    let reason = format!(
+                        "{name} is {state} after its systemd {verb} job: see `systemctl status \
+                         {name}`"
+                    );
+                    Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
+                }
+            });
         }
-        Verb::Other(action) if **action == *KILL => {
-            let state = self::unit_proxy(&bus, &manager, unit)
-                .await?
-                .active_state()
-                .await?;
-            // systemd unloads inactive units and cannot kill a unit that is not loaded.
-            if UnitActivity::from_active_state(&state) == UnitActivity::Inactive {
-                return Ok(Outcome::done(0));
+    }
+
+    /// Reports whether the unit is active, polling while it is in a transitional state.
+    async fn monitor(&self, unit: &UnitProxy<'_>) -> zbus::Result<Outcome> {
+        // Limitation: a unit that stays in a transitional state is reported as timed out, never as
+        // pending.
+        let pause = Duration::from_millis(2_000.min(self.call.timeout_ms / 10).max(10));
+        let name = self.unit;
+        loop {
+            // A queued start, which an earlier daemon may have left, does not change the state.
+            let has_job = unit.has_job().await?;
+            let (activity, state) = read_state(unit).await?;
+            match activity {
+                UnitActivity::Active => {
+                    self.record_cgroup(unit).await?;
+                    return Ok(Outcome::done(0));
+                }
+                UnitActivity::Inactive if !has_job => {
+                    return Ok(load_error(unit, name).await?.unwrap_or(Outcome {
+                        reason: Some(state),
+                        ..Outcome::done(OcfExit::NOT_RUNNING.0)
+                    }));
+                }
+                UnitActivity::Inactive | UnitActivity::Transitioning => {
+                    tokio::time::sleep(pause).await;
+                }
+                UnitActivity::Unknown => {
+                    let reason =
+                        format!("systemd reports the unknown state `{state}` for unit {name}");
+                    return Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason));
+                }
             }
-            manager.kill_unit(unit, "all", SIGKILL).await?;
-            run_job(&manager, "stop", unit).await
-        }
-        Verb::Monitor => monitor(&bus, &manager, unit, call.timeout_ms).await,
-        Verb::Other(action) if **action == *"status" => {
-            monitor(&bus, &manager, unit, call.timeout_ms).await
-        }
-        other => {
-            let reason = format!("a systemd unit has no action `{other}`");
-            Ok(Outcome::failed(
-                ExecStatus::Error,
-                OcfExit::UNIMPLEMENTED,
-                reason,
-            ))
         }
     }
 }
 
 /// Returns the full unit name. The default suffix is `.service`.
-fn unit_name(kind: &str) -> String {
+pub(crate) fn unit_name(kind: &str) -> String {
     const SUFFIXES: [&str; 11] = [
         ".service",
         ".socket",
@@ -235,13 +394,14 @@ impl UnitActivity {
     }
 }
 
-async fn unit_proxy<'a>(
-    bus: &zbus::Connection,
-    manager: &ManagerProxy<'_>,
-    unit: &str,
-) -> zbus::Result<UnitProxy<'a>> {
-    let path = manager.load_unit(unit).await?;
-    UnitProxy::builder(bus).path(path)?.build().await
+async fn read_state(unit: &UnitProxy<'_>) -> zbus::Result<(UnitActivity, String)> {
+    let state = unit.active_state().await?;
+    Ok((UnitActivity::from_active_state(&state), state))
+}
+
+/// Whether the unit is inactive and not about to start.
+async fn is_inactive(unit: &UnitProxy<'_>) -> zbus::Result<bool> {
+    Ok(!unit.has_job().await? && read_state(unit).await?.0 == UnitActivity::Inactive)
 }
 
 /// Returns the failure to report if the unit's file is missing or invalid. The unit may be active
@@ -258,39 +418,19 @@ async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Out
     Ok(Some(error))
 }
 
-/// Starts or stops a unit and waits for the job to finish.
-async fn run_job(manager: &ManagerProxy<'_>, verb: &str, unit: &str) -> zbus::Result<Outcome> {
-    // Subscribe first: the job may finish before its path is returned.
-    manager
-        .subscribe()
-        .await
-        .or_else(ignore_already_subscribed)?;
-    let mut removed_jobs = manager.receive_job_removed().await?;
-    let job = if verb == "start" {
-        manager.start_unit(unit, "replace").await?
-    } else {
-        manager.stop_unit(unit, "replace").await?
-    };
-    while let Some(signal) = removed_jobs.next().await {
-        let signal = signal.args()?;
-        if signal.job != job {
-            continue;
+/// Converts the result in a `JobRemoved` signal.
+fn job_outcome(verb: &str, unit: &str, result: &str) -> Outcome {
+    match result {
+        "done" => Outcome::done(0),
+        "timeout" => {
+            let reason = format!("systemd {verb} job for {unit} timed out");
+            Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
         }
-        return Ok(match signal.result {
-            "done" => Outcome::done(0),
-            "timeout" => {
-                let reason = format!("systemd {verb} job for {unit} timed out");
-                Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
-            }
-            result => {
-                let reason = format!("systemd {verb} job for {unit} failed with result '{result}'");
-                Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
-            }
-        });
+        result => {
+            let reason = format!("systemd {verb} job for {unit} failed with result '{result}'");
+            Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
+        }
     }
-    let reason =
-        format!("the D-Bus connection closed before the systemd {verb} job for {unit} ended");
-    Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason))
 }
 
 /// Ignores the error for a repeated subscription.
@@ -303,118 +443,6 @@ fn ignore_already_subscribed(error: zbus::Error) -> zbus::Result<()> {
         }
         _ => Err(error),
     }
-}
-
-/// Reports whether the unit is active, polling while it is in a transitional state.
-async fn monitor(
-    bus: &zbus::Connection,
-    manager: &ManagerProxy<'_>,
-    name: &str,
-    timeout_ms: u64,
-) -> zbus::Result<Outcome> {
-    // Limitation: a unit that stays in a transitional state is reported as timed out, never as
-    // pending.
-    let pause = Duration::from_millis(2_000.min(timeout_ms / 10).max(10));
-    let unit = unit_proxy(bus, manager, name).await?;
-    loop {
-        let state = unit.active_state().await?;
-        match UnitActivity::from_active_state(&state) {
-            UnitActivity::Active => return Ok(Outcome::done(0)),
-            UnitActivity::Transitioning => tokio::time::sleep(pause).await,
-            UnitActivity::Inactive => {
-                return Ok(load_error(&unit, name).await?.unwrap_or(Outcome {
-                    reason: Some(state),
-                    ..Outcome::done(OcfExit::NOT_RUNNING.0)
-                }));
-            }
-            UnitActivity::Unknown => {
-                let reason = format!("systemd reports the unknown state `{state}` for unit {name}");
-                return Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason));
-            }
-        }
-    }
-}
-
-fn drop_in_path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
-    agent_env
-        .units
-        .join(format!("{unit}.d"))
-        .join("50-pacemaker.conf")
-}
-
-/// Installs the drop-in that marks the unit as cluster-controlled.
-async fn install_drop_in(
-    agent_env: &AgentEnvironment,
-    manager: &ManagerProxy<'_>,
-    unit: &str,
-) -> zbus::Result<()> {
-    let mut text = format!(
-        "[Unit]\nDescription=Cluster Controlled {unit}\nBefore=pacemaker.service pacemaker_remote.service systole.service systole-remote.service\n"
-    );
-    if unit.ends_with(".service") {
-        text.push_str("\n[Service]\nRestart=no\n");
-    }
-    let file = drop_in_path(agent_env, unit);
-    let written = async {
-        if let Some(directory) = file.parent() {
-            tokio::fs::create_dir_all(directory).await?;
-        }
-        tokio::fs::write(&file, text).await
-    };
-    match written.await {
-        Ok(()) => manager.reload().await,
-        Err(error) => {
-            tracing::error!(
-                path = %file.display(),
-                %error,
-                "failed to write {}: {error}; systemd may restart {unit} by itself",
-                file.display()
-            );
-            Ok(())
-        }
-    }
-}
-
-/// Removes the drop-in if the cluster service begins to stop during a start. Otherwise there is a
-/// deadlock: the drop-in makes the unit's start wait until the cluster service has stopped, and the
-/// cluster service waits for the unit's start. Removing the drop-in makes systemd re-evaluate the
-/// ordering, which breaks the deadlock. Returns only on error.
-async fn remove_drop_in_on_shutdown(
-    agent_env: &AgentEnvironment,
-    bus: &zbus::Connection,
-    manager: &ManagerProxy<'_>,
-    unit: &str,
-) -> zbus::Result<Outcome> {
-    loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        for cluster_unit in ["systole.service", "systole-remote.service"] {
-            let state = self::unit_proxy(bus, manager, cluster_unit)
-                .await?
-                .active_state()
-                .await?;
-            if state == "deactivating" {
-                remove_drop_in(agent_env, manager, unit).await?;
-            }
-        }
-    }
-}
-
-/// Removes the drop-in, returning control of the unit to systemd.
-async fn remove_drop_in(
-    agent_env: &AgentEnvironment,
-    manager: &ManagerProxy<'_>,
-    unit: &str,
-) -> zbus::Result<()> {
-    let file = drop_in_path(agent_env, unit);
-    if tokio::fs::remove_file(&file).await.is_err() {
-        // The cluster did not start this unit.
-        return Ok(());
-    }
-    if let Some(directory) = file.parent() {
-        // The directory may contain other drop-ins.
-        let _ = tokio::fs::remove_dir(directory).await;
-    }
-    manager.reload().await
 }
 
 #[cfg(test)]

@@ -52,14 +52,31 @@ impl Host {
     }
 
     fn run(&self, rsc: &str, task: Verb, agent: impl FnOnce()) {
+        let path = self.cgroup(rsc);
+        self.run_in(
+            rsc,
+            task,
+            ServiceCgroup::Agent(path.clone()),
+            Some(&path),
+            agent,
+        );
+    }
+
+    fn run_in(
+        &self,
+        rsc: &str,
+        task: Verb,
+        cgroup: ServiceCgroup,
+        path: Option<&Path>,
+        agent: impl FnOnce(),
+    ) {
         self.local.set_may_run(&rsc.into(), true);
-        let cgroup = Some(self.cgroup(rsc));
         let call = self
             .local
-            .begin_observation_in(&rsc.into(), &task, cgroup, START);
+            .begin_observation_in(&rsc.into(), &task, Some(cgroup), START);
         agent();
         self.local
-            .observe_at(&call, &Outcome::done(0), Ticks(1_010));
+            .observe_at(&call, path, &Outcome::done(0), Ticks(1_010));
     }
 
     fn is_contained(&self, rsc: &str) -> bool {
@@ -162,4 +179,31 @@ fn real_process_table_lists_this_process() {
         me(table.unaccounted_processes(later, |_| None).unwrap()),
         None
     );
+}
+
+#[test]
+fn unit_is_contained_only_while_its_cgroup_is_known() {
+    let host = Host::new();
+    let name = "system-db.slice/db@main.service";
+    let unit = || ServiceCgroup::Unit("db@main.service".into());
+    host.run_in("db", Verb::Start, unit(), Some(&host.cgroup(name)), || {
+        host.spawn(20, "postgres", 1_001, name)
+    });
+    assert!(host.is_contained("db"));
+    host.run_in("db", Verb::Monitor, unit(), None, || {});
+    assert!(!host.is_contained("db"));
+}
+
+#[test]
+fn child_of_the_process_agent_is_contained_if_it_is_in_the_cgroup() {
+    let host = Host::new();
+    for (rsc, pid, cgroup) in [("app", 20, "app"), ("escaped", 21, "systole.service")] {
+        let path = host.cgroup(rsc);
+        let child = ServiceCgroup::Child(path.clone());
+        host.run_in(rsc, Verb::Start, child, Some(&path), || {
+            host.spawn(pid, "perl", 1_001, cgroup);
+            host.spawn(pid + 10, "logrotate", 1_001, "cron.service");
+        });
+        assert_eq!(host.is_contained(rsc), rsc == cgroup);
+    }
 }

@@ -62,6 +62,7 @@ fn commitment_of(rules: &StopRules, local: &[(&str, bool)], id: &str) -> ExpiryC
 #[test]
 fn only_a_contained_service_gets_the_short_grace() {
     let resources = primitive("web", "heartbeat:nginx", &[])
+        + &primitive("app", "systole:process", &[])
         + &primitive("fs", "heartbeat:Filesystem", &[])
         + &primitive("db", "heartbeat:pgsql", &[("stop-grace", "9s")]);
     let unfenced = rules(&[], &resources, "", UNFENCED);
@@ -70,6 +71,8 @@ fn only_a_contained_service_gets_the_short_grace() {
     };
     assert_eq!(budget(&unfenced, "web", true), 2_000);
     assert_eq!(budget(&unfenced, "web", false), 30_000);
+    assert_eq!(budget(&unfenced, "app", true), 2_000);
+    assert_eq!(budget(&unfenced, "app", false), 30_000);
     assert_eq!(
         budget(&unfenced, "fs", true),
         30_000,

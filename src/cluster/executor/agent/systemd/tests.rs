@@ -4,8 +4,9 @@
     reason = "the zbus interface macro generates a HashMap of properties; no result depends on its order"
 )]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
@@ -62,11 +63,14 @@ fn bus() -> Option<Bus> {
 struct World {
     states: Arc<Mutex<BTreeMap<String, String>>>,
     requests: Arc<Mutex<Vec<String>>>,
-    /// The drop-in directory. The fake manager acts as if the cluster service were stopping, so a
-    /// unit with a drop-in waits for that stop.
+    /// The drop-in directory.
     drop_ins: PathBuf,
-    /// A unit whose start is waiting for the cluster to stop.
-    blocked_start: Arc<Mutex<Option<String>>>,
+    /// A unit whose job is waiting for the cluster to stop, and the state that the job leads to.
+    blocked_job: Arc<Mutex<Option<(String, String)>>>,
+    /// The units that have a job.
+    jobs: Arc<Mutex<BTreeSet<String>>>,
+    /// How many of the next queries of a state fail as they do while systemd re-executes itself.
+    outages: Arc<Mutex<u32>>,
 }
 
 impl World {
@@ -85,7 +89,20 @@ impl World {
 
     /// Whether a drop-in makes the unit wait for the stopping cluster.
     fn is_held(&self, unit: &str) -> bool {
-        self.drop_ins.join(format!("{unit}.d")).exists()
+        let file = self.drop_ins.join(format!("{unit}.d/50-pacemaker.conf"));
+        let text = std::fs::read_to_string(file).unwrap_or_default();
+        let jobs = self.jobs.lock().unwrap();
+        [drop_in::TARGET, "systole.service"]
+            .iter()
+            .any(|later| text.contains(later) && jobs.contains(*later))
+    }
+
+    fn add_job(&self, unit: &str) {
+        self.jobs.lock().unwrap().insert(unit.to_owned());
+    }
+
+    fn take_requests(&self) -> String {
+        std::mem::take(&mut *self.requests.lock().unwrap()).join(", ")
     }
 
     fn record_request(&self, request: String) {
@@ -119,16 +136,15 @@ impl FakeManager {
         let result = match unit {
             "bad.service" => "failed",
             "late.service" => "timeout",
-            "never.service" => return Ok(job.into()),
-            _ if state == "inactive" && self.0.is_held(unit) => return Ok(job.into()),
-            _ if self.0.state("systole.service").as_deref() == Some("deactivating")
-                && self.0.is_held(unit) =>
-            {
-                *self
-                    .0
-                    .blocked_start
-                    .lock()
-                    .expect("the lock is not poisoned") = Some(unit.to_owned());
+            _ if unit == "never.service" || self.0.is_held(unit) => {
+                self.0.add_job(unit);
+                *self.0.blocked_job.lock().unwrap() = Some((unit.to_owned(), state.to_owned()));
+                return Ok(job.into());
+            }
+            // The signal is lost.
+            "silent.service" => {
+                self.0.set(unit, state);
+                *self.0.outages.lock().unwrap() = 2;
                 return Ok(job.into());
             }
             "skipped.service" => "done",
@@ -186,14 +202,10 @@ impl FakeManager {
         #[zbus(signal_emitter)] emitter: SignalEmitter<'_>,
     ) -> zbus::fdo::Result<()> {
         self.0.record_request("reload".to_owned());
-        let blocked_start = self
-            .0
-            .blocked_start
-            .lock()
-            .expect("the lock is not poisoned")
-            .take();
-        if let Some(unit) = blocked_start.filter(|unit| !self.0.is_held(unit)) {
-            self.end_job(emitter, &unit, "active").await?;
+        let blocked_job = self.0.blocked_job.lock().unwrap().take();
+        if let Some((unit, state)) = blocked_job {
+            self.0.jobs.lock().unwrap().remove(&unit);
+            self.end_job(emitter, &unit, &state).await?;
         }
         Ok(())
     }
@@ -213,13 +225,24 @@ impl FakeManager {
 #[zbus::interface(name = "org.freedesktop.systemd1.Unit")]
 impl FakeUnit {
     #[zbus(property)]
-    fn active_state(&self) -> String {
+    fn job(&self) -> (u32, OwnedObjectPath) {
+        let has_job = self.0.jobs.lock().unwrap().contains(&self.1);
+        (has_job.into(), ObjectPath::default().into())
+    }
+
+    #[zbus(property)]
+    fn active_state(&self) -> zbus::fdo::Result<String> {
+        let mut outages = self.0.outages.lock().unwrap();
+        if *outages > 0 {
+            *outages -= 1;
+            return Err(zbus::fdo::Error::NoReply("disconnected".into()));
+        }
         // An activating unit becomes active after one query.
         let state = self.0.state(&self.1).unwrap_or_else(|| "inactive".into());
         if state == "activating" {
             self.0.set(&self.1, "active");
         }
-        state
+        Ok(state)
     }
 
     #[zbus(property)]
@@ -239,6 +262,18 @@ impl FakeUnit {
     }
 }
 
+fn invocation(unit: &str, task: &str) -> Invocation {
+    Invocation {
+        agent: AgentName::new("systemd", None, unit),
+        rsc: unit.into(),
+        task: task.into(),
+        params: Vec::new(),
+        // Only the job that never ends must time out, even on a busy machine.
+        timeout_ms: if unit == "never" { 2_000 } else { 20_000 },
+        kill_process_only: false,
+    }
+}
+
 struct Fixture {
     _bus: Bus,
     _server: zbus::Connection,
@@ -255,7 +290,7 @@ impl Fixture {
             drop_ins: dir.path().to_owned(),
             ..World::default()
         };
-        for unit in ["web", "bad", "late", "never", "skipped"] {
+        for unit in ["web", "bad", "late", "never", "skipped", "silent"] {
             world.set(&format!("{unit}.service"), "inactive");
         }
         let server = zbus::connection::Builder::address(bus.address.as_str())
@@ -290,15 +325,7 @@ impl Fixture {
 
     /// Runs an action and returns its status, exit code and reason.
     async fn run(&self, unit: &str, task: &str) -> (ExecStatus, i32, String) {
-        let call = Invocation {
-            agent: AgentName::new("systemd", None, unit),
-            rsc: "r".into(),
-            task: task.into(),
-            params: Vec::new(),
-            // Only the job that never ends must time out, even on a busy machine.
-            timeout_ms: if unit == "never" { 2_000 } else { 20_000 },
-            kill_process_only: false,
-        };
+        let call = invocation(unit, task);
         let outcome = run(&self.agent_env, &call, std::future::pending()).await;
         let reason = outcome.reason.unwrap_or_default();
         (outcome.status, outcome.rc.0, reason)
@@ -325,27 +352,117 @@ async fn starts_monitors_and_stops_unit() {
     assert_eq!(fixture.run("web.service", "monitor").await, done(0, ""));
     assert_eq!(fixture.run("web", "stop").await, done(0, ""));
     assert_eq!(fixture.drop_in("web.service"), None);
-    let requests = fixture
-        .world
-        .requests
-        .lock()
-        .expect("the lock is not poisoned")
-        .join(", ");
     assert_eq!(
-        requests,
-        "reload, start web.service replace, reload, stop web.service replace"
+        fixture.world.take_requests(),
+        "reload, start systole-resources.target ignore-dependencies, start web.service replace, \
+         stop web.service replace, reload"
     );
 }
 
-/// Unless the drop-in is removed, the unit's start and the cluster's stop deadlock.
+/// Unless the drop-in is removed, the unit's job and the daemon's stop deadlock.
 #[tokio::test]
-async fn start_completes_while_cluster_is_stopping() {
+async fn jobs_complete_during_shutdown() {
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    fixture.world.set(drop_in::TARGET, "active");
+    fixture.world.add_job(drop_in::TARGET);
+    for task in ["start", "stop"] {
+        drop_in::write(&fixture.agent_env, "web.service");
+        assert_eq!(fixture.run("web", task).await.1, 0);
+        assert_eq!(fixture.drop_in("web.service"), None);
+    }
+}
+
+#[tokio::test]
+async fn only_the_drop_in_of_an_earlier_release_waits_for_the_daemon() {
     let Some(fixture) = Fixture::new().await else {
         return;
     };
     fixture.world.set("systole.service", "deactivating");
+    fixture.world.add_job("systole.service");
     assert_eq!(fixture.run("web", "start").await.1, 0);
+    assert!(fixture.drop_in("web.service").is_some());
+    let file = fixture.dir.path().join("web.service.d/50-pacemaker.conf");
+    std::fs::write(file, "[Unit]\nBefore=systole.service\n").unwrap();
+    assert_eq!(fixture.run("web", "stop").await.1, 0);
+}
+
+#[tokio::test]
+async fn urgent_stop_does_not_reload() {
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    drop_in::write(&fixture.agent_env, "web.service");
+    let mut call = invocation("web", "stop");
+    mark_urgent(&mut call);
+    let outcome = run(&fixture.agent_env, &call, std::future::pending()).await;
+    assert_eq!(outcome.status, ExecStatus::Done);
+    assert_eq!(fixture.world.take_requests(), "stop web.service replace");
     assert_eq!(fixture.drop_in("web.service"), None);
+}
+
+#[tokio::test]
+async fn actions_outlast_a_restart_of_systemd_and_request_one_job() {
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    for task in ["start", "monitor", "stop"] {
+        *fixture.world.outages.lock().unwrap() = 2;
+        let (status, rc, reason) = fixture.run("silent", task).await;
+        assert_eq!((status, rc), (ExecStatus::Done, 0), "{task}: {reason}");
+    }
+    let requests = fixture.world.take_requests();
+    assert_eq!(requests.matches("silent.service").count(), 2, "{requests}");
+}
+
+#[tokio::test]
+async fn unit_with_a_queued_start_is_not_reported_as_stopped() {
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    fixture.world.add_job("never.service");
+    assert_eq!(
+        fixture.run("never", "monitor").await.0,
+        ExecStatus::TimedOut
+    );
+}
+
+#[tokio::test]
+async fn running_unit_gets_its_drop_in_once_it_is_managed() {
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    let adopter = UnitAdopter::spawn(Arc::new(fixture.agent_env.clone()));
+    for unit in ["web", "unmanaged"] {
+        adopter.end(&invocation(unit, "monitor"), &Outcome::done(0));
+    }
+    adopter.set_managed(["web".into()].into());
+    while fixture.world.state(drop_in::TARGET).is_none() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert!(fixture.world.take_requests().starts_with("reload, start"));
+    assert!(fixture.drop_in("web.service").is_some());
+    assert_eq!(fixture.drop_in("unmanaged.service"), None);
+}
+
+#[tokio::test]
+async fn recorded_cgroup_is_killed_without_the_bus() {
+    let Some(mut fixture) = Fixture::new().await else {
+        return;
+    };
+    let (cgroup, links) = (tempfile::tempdir().unwrap(), ".systole-cgroups");
+    let links = fixture.dir.path().join(links);
+    std::fs::create_dir(&links).unwrap();
+    std::os::unix::fs::symlink(cgroup.path(), links.join("never.service")).unwrap();
+    fixture.agent_env.bus = Some("unix:path=/nonexistent".into());
+    let (status, _, reason) = fixture.run("never", KILL).await;
+    assert_eq!(status, ExecStatus::TimedOut);
+    assert!(reason.contains("last D-Bus error"), "{reason}");
+    assert!(cgroup.path().join("cgroup.kill").exists());
+    // An empty property is not the root cgroup.
+    cgroup::record(&fixture.agent_env, "never.service", "");
+    assert!(!links.join("never.service").exists());
 }
 
 #[tokio::test]
@@ -421,10 +538,11 @@ async fn reports_missing_unit_action_and_bus() {
     assert_eq!(fixture.run("none", "stop").await.1, 0);
     let (status, rc, _) = fixture.run("web", "promote").await;
     assert_eq!((status, rc), (ExecStatus::Error, 3));
-    // No bus at all.
+    // No systemd at all.
     let without_bus = Fixture {
         agent_env: AgentEnvironment {
             bus: Some("unix:path=/nonexistent".into()),
+            units: "/nonexistent".into(),
             ..fixture.agent_env.clone()
         },
         ..fixture

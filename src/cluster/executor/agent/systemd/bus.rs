@@ -1,0 +1,118 @@
+//! systemd's D-Bus interface, and which of its errors are worth a retry.
+
+use std::time::Duration;
+
+use zbus::DBusError as _;
+use zbus::proxy::CacheProperties;
+use zbus::zvariant::OwnedObjectPath;
+
+use super::AgentEnvironment;
+
+/// Pause before a request is repeated on a new connection.
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+#[zbus::proxy(
+    interface = "org.freedesktop.systemd1.Manager",
+    default_service = "org.freedesktop.systemd1",
+    default_path = "/org/freedesktop/systemd1"
+)]
+pub(super) trait Manager {
+    fn load_unit(&self, name: &str) -> zbus::Result<OwnedObjectPath>;
+    fn start_unit(&self, name: &str, mode: &str) -> zbus::Result<OwnedObjectPath>;
+    fn stop_unit(&self, name: &str, mode: &str) -> zbus::Result<OwnedObjectPath>;
+    fn kill_unit(&self, name: &str, whom: &str, signal: i32) -> zbus::Result<()>;
+    fn reload(&self) -> zbus::Result<()>;
+    fn subscribe(&self) -> zbus::Result<()>;
+    #[zbus(signal)]
+    fn job_removed(
+        &self,
+        id: u32,
+        job: OwnedObjectPath,
+        unit: &str,
+        result: &str,
+    ) -> zbus::Result<()>;
+}
+
+#[zbus::proxy(
+    interface = "org.freedesktop.systemd1.Unit",
+    default_service = "org.freedesktop.systemd1"
+)]
+pub(super) trait Unit {
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn active_state(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn load_state(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn condition_result(&self) -> zbus::Result<bool>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn job(&self) -> zbus::Result<(u32, OwnedObjectPath)>;
+}
+
+#[zbus::proxy(
+    interface = "org.freedesktop.systemd1.Service",
+    default_service = "org.freedesktop.systemd1"
+)]
+trait Service {
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn control_group(&self) -> zbus::Result<String>;
+}
+
+impl UnitProxy<'_> {
+    /// Whether a job for the unit is queued or running.
+    pub(super) async fn has_job(&self) -> zbus::Result<bool> {
+        Ok(self.job().await?.0 != 0)
+    }
+
+    /// Returns the cgroup of a service, relative to the root of the hierarchy.
+    pub(super) async fn control_group(&self) -> zbus::Result<String> {
+        let service = ServiceProxy::builder(self.inner().connection())
+            .path(self.inner().path())?
+            .cache_properties(CacheProperties::No);
+        service.build().await?.control_group().await
+    }
+}
+
+impl ManagerProxy<'static> {
+    /// Opens a new connection to systemd.
+    pub(super) async fn connect(agent_env: &AgentEnvironment) -> zbus::Result<Self> {
+        let builder = match &agent_env.bus {
+            None => zbus::connection::Builder::system()?,
+            Some(address) => zbus::connection::Builder::address(address.as_str())?,
+        };
+        Self::new(&builder.build().await?).await
+    }
+
+    pub(super) async fn unit(&self, name: &str) -> zbus::Result<UnitProxy<'static>> {
+        let unit = UnitProxy::builder(self.inner().connection())
+            .path(self.load_unit(name).await?)?
+            .cache_properties(CacheProperties::No);
+        unit.build().await
+    }
+}
+
+/// Whether an error says nothing about the unit, because systemd or the bus is restarting or
+/// overloaded. Other errors are systemd's refusal of the request.
+pub(super) fn is_transient(error: &zbus::Error) -> bool {
+    let name = match error {
+        zbus::Error::MethodError(name, ..) => name.to_string(),
+        zbus::Error::FDO(error) => match &**error {
+            zbus::fdo::Error::ZBus(error) => return is_transient(error),
+            error => error.name().to_string(),
+        },
+        zbus::Error::Address(_) | zbus::Error::Variant(_) => return false,
+        _ => return true,
+    };
+    let name = name.strip_prefix("org.freedesktop.DBus.Error.");
+    name.is_some_and(|name| {
+        !matches!(
+            name,
+            "AccessDenied"
+                | "FileNotFound"
+                | "InteractiveAuthorizationRequired"
+                | "InvalidArgs"
+                | "NotSupported"
+                | "UnknownInterface"
+                | "UnknownProperty"
+        )
+    })
+}
