@@ -133,6 +133,14 @@ impl CachedResourceHistory {
         })
     }
 
+    /// Returns the next invocation that takes the resource down, if it may be running.
+    pub(super) fn teardown(&self) -> Option<&Invocation> {
+        match &self.may_run {
+            MayRun::Yes(call) => Some(call),
+            MayRun::Unknown | MayRun::No => None,
+        }
+    }
+
     /// Notifies the guard process if `may_run` has changed. Fence devices are skipped because they
     /// have nothing to stop. Remote node connections are skipped because they end with the daemon.
     pub(super) fn notify_guard(&mut self, rsc: &RscId, effects: &mut Vec<Effect>) {

@@ -40,6 +40,7 @@ use super::types::{
 mod reports;
 mod resource;
 mod suspension;
+mod teardown;
 
 use reports::{
     build_execution, cancellation_report, is_reported_pending, rejection_report, report_pending,
@@ -237,6 +238,9 @@ impl Machine {
 
     fn on_command(&mut self, now: Now, command: Command, effects: &mut Vec<Effect>) {
         let (term, op) = match &command {
+            Command::Execute(request) if request.is_own() => {
+                return self.tear_down(now, request.clone(), effects);
+            }
             Command::Execute(operation) => (operation.term, operation.op.clone()),
             Command::Cancel { term, op, .. } | Command::Account { term, op, .. } => {
                 (*term, op.clone())
@@ -368,6 +372,9 @@ impl Machine {
         self.request_metadata(&command, effects);
         let sequence = self.allocate_sequence();
         let rsc = self.resources.entry(command.op.rsc.clone()).or_default();
+        if self.is_isolated && rsc.merge_into_teardown(&command) {
+            return;
+        }
         // A connection is still monitored while it migrates. // rules/cluster §14.1
         let is_connection_migration =
             command.agent.is_connection() && command.op.task == Verb::MigrateTo;
@@ -565,12 +572,7 @@ impl Machine {
         let command = OperationCommand {
             // The maximum term, so that no election cancels this stop.
             term: Term(u64::MAX),
-            key: TransitionKey {
-                action: self.next_call,
-                transition: -1,
-                target_rc: OcfExit::OK.0,
-                uuid: NO_COORDINATOR.to_owned(),
-            },
+            key: teardown::own_key(self.next_call),
             op: OpKey::new(id.clone(), Verb::Stop, 0),
             params: params.cloned().collect(),
             pending: PendingWriteMode::None,

@@ -11,11 +11,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::stop_rules::{LocalResources, StopRules};
+use super::stop_rules::{KILL_RESERVE_MS, LocalResources, StopRules};
 use crate::cib::{Cib, Command};
 use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
 use crate::seeded::{Bug, seeded};
-use crate::terms::RscId;
+use crate::terms::{OpKey, RscId, Verb};
+
+/// How long after lease expiry only the policy engine stops resources. It normally needs less.
+const POLICY_HEAD_START_MS: u64 = 50;
 
 /// What the guard does with one resource on lease expiry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +52,20 @@ impl StopStep {
         }
         self
     }
+
+    /// Returns the resources that must stop before this step. Indirect predecessors count, even if
+    /// the chain of orderings passes through resources on other nodes.
+    #[doc(hidden)]
+    pub fn predecessors<'a>(&'a self, plan: &'a StopPlan) -> BTreeSet<&'a str> {
+        let mut visited = BTreeSet::new();
+        let mut to_visit: Vec<&RscId> = self.after.iter().collect();
+        while let Some(id) = to_visit.pop() {
+            if visited.insert(id.as_str()) {
+                to_visit.extend(plan.get(id).into_iter().flat_map(|it| &it.after));
+            }
+        }
+        visited
+    }
 }
 
 /// The steps by resource, without instance numbers.
@@ -71,6 +88,8 @@ pub(super) struct StopPlanner {
     /// earlier daemons recorded. The CIB can lag after a restart, because the log is then applied
     /// only up to the commit index stored on disk.
     pub(super) has_caught_up: bool,
+    /// The resources that [`Self::take_due_operations`] has handled since the lease expired.
+    pub(super) enforced: BTreeSet<RscId>,
 }
 
 impl StopPlanner {
@@ -185,6 +204,53 @@ impl StopPlanner {
         let step = |id: &RscId| self.plan.get(&RscId::from(id.base()));
         let matches = |id: &&RscId| step(id).is_some_and(|step| matches(step.undertaking));
         self.local.keys().filter(matches).cloned().collect()
+    }
+
+    /// Returns the demotions and stops, with their timeouts, that must begin now to meet their
+    /// deadlines. The policy engine may block or serialize them, but the majority relies on the
+    /// plan. Each is returned once. A resource that has missed its deadline is left to the guard.
+    pub(super) fn take_due_operations(
+        &mut self,
+        local: &LocalResources,
+        expired_ms: u64,
+    ) -> Vec<(OpKey, u64)> {
+        let deadline = |it: &StopStep| it.undertaking.budget_ms.saturating_sub(KILL_RESERVE_MS);
+        let running: BTreeSet<&str> = local.keys().map(RscId::base).collect();
+        // Whether an instance is still promoted is not known here, so its deadline counts.
+        let is_unfinished = |id: &&str| {
+            let step = self.plan.get(*id).filter(|_| running.contains(id));
+            step.is_some_and(|step| match step.undertaking.on_loss {
+                LeaseExpiryAction::Stop => true,
+                LeaseExpiryAction::Demote => expired_ms < deadline(step),
+                LeaseExpiryAction::Keep | LeaseExpiryAction::Ignore => false,
+            })
+        };
+        let mut due = Vec::new();
+        for (id, is_contained) in local {
+            let Some(step) = self.plan.get(id.base()) else {
+                continue;
+            };
+            // A resource that has become unmanaged or was deleted may still be bound to stop.
+            let rule = self.rules.rules.get(id.base());
+            let lead_ms = rule.map(|it| it.lead_time_ms(*is_contained));
+            let lead_ms = lead_ms.filter(|ms| *ms > 0).unwrap_or(u64::MAX);
+            let begin_ms = deadline(step).saturating_sub(lead_ms);
+            if step.undertaking.on_loss > LeaseExpiryAction::Demote
+                || !(begin_ms.max(POLICY_HEAD_START_MS)..deadline(step)).contains(&expired_ms)
+                || self.enforced.contains(id)
+                || step.predecessors(&self.plan).iter().any(is_unfinished)
+            {
+                continue;
+            }
+            self.enforced.insert(id.clone());
+            if step.demote_ms > 0 {
+                due.push((OpKey::new(id.clone(), Verb::Demote, 0), step.demote_ms));
+            }
+            if step.undertaking.on_loss == LeaseExpiryAction::Stop {
+                due.push((OpKey::new(id.clone(), Verb::Stop, 0), step.stop_ms));
+            }
+        }
+        due
     }
 
     /// The resources that the node must stop or demote when its lease ends.

@@ -210,6 +210,13 @@ impl StopRule {
         self.is_independent || self.containment == Containment::Address
     }
 
+    /// Returns how long before its deadline the demotion or stop must begin. The time before that
+    /// is left to the policy engine, which also sends the notifications.
+    pub(super) fn lead_time_ms(&self, is_contained: bool) -> u64 {
+        let budget_ms = self.own_budget_ms(is_contained);
+        budget_ms - self.notify_ms.min(budget_ms / 2)
+    }
+
     /// Returns the stop budget of the resource itself, excluding the resources that stop before it.
     fn own_budget_ms(&self, is_contained: bool) -> u64 {
         let timeouts = match self.on_loss {

@@ -455,16 +455,9 @@ impl GuardState {
         self.lease_bound_resources().map(task).collect()
     }
 
-    /// Returns the local resources that must stop before this step. Indirect predecessors count,
-    /// even if the chain of orderings passes through resources on other nodes.
+    /// Returns the local resources that must stop before this step.
     fn predecessors(&self, step: &StopStep) -> BTreeSet<RscId> {
-        let mut visited: BTreeSet<&str> = BTreeSet::new();
-        let mut to_visit: Vec<&RscId> = step.after.iter().collect();
-        while let Some(id) = to_visit.pop() {
-            if visited.insert(id.as_str()) {
-                to_visit.extend(self.plan.get(id).into_iter().flat_map(|it| &it.after));
-            }
-        }
+        let visited = step.predecessors(&self.plan);
         if visited.is_empty() {
             return BTreeSet::new();
         }

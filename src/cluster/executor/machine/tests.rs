@@ -9,6 +9,7 @@ mod interrupted;
 mod known_results;
 mod random;
 mod suspension;
+mod teardown;
 
 struct Harness {
     machine: Machine,

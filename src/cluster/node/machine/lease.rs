@@ -123,6 +123,29 @@ impl Machine {
         self.publish_expiry_policy(now, effects);
         self.takeover_tick(now, effects);
         self.send_lease_to_guard(now, effects);
+        self.execute_stop_plan(now, effects);
+    }
+
+    /// Begins the steps of the stop plan that cannot wait for the policy engine any longer.
+    fn execute_stop_plan(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        let has_expired = self.uses_overlay
+            && self.authority_inputs.held == Some(false)
+            && !now.presence.held
+            && !self.keeps_running_without_lease(now);
+        let Some(takeover) = &mut self.takeover else {
+            return;
+        };
+        if !has_expired {
+            return takeover.planner.enforced.clear();
+        }
+        let expired_ms = now.mono.since(self.lease_until);
+        let feature_set = self.cib.root().get("crm_feature_set").unwrap_or_default();
+        for (op, timeout_ms) in (takeover.planner).take_due_operations(&self.local, expired_ms) {
+            let node = &self.settings.name;
+            let request = executor::OperationCommand::teardown(op, timeout_ms, node, feature_set);
+            let command = Box::new(executor::Command::Execute(request));
+            effects.push(Effect::Executor(executor::Event::Command(command)));
+        }
     }
 
     /// Publishes this node's lease-expiry policy if it has changed. The guard process receives the

@@ -209,3 +209,33 @@ fn an_ordering_cycle_leaves_no_resource_waiting() {
     assert_eq!(rules.order.len(), 2);
     assert!(rules.rules.values().all(|rule| rule.after.is_empty()));
 }
+
+#[test]
+fn each_step_is_due_when_only_its_own_timeouts_are_left() {
+    let promotable = [("promotable", "true"), ("notify", "true")];
+    let resources = format!(
+        r#"<group id="g">{}{}</group>{}{}"#,
+        primitive("fs", "lab:A", &[]),
+        primitive("app", "lab:A", &[]),
+        primitive("unmanaged", "lab:A", &[("is-managed", "false")]),
+        clone_of("dbs", &primitive("db", "lab:A", &[]), &promotable),
+    );
+    let mut planner = crate::node::stop_plan::StopPlanner::default();
+    planner.rules = rules(&[], &resources, "", UNFENCED).into();
+    let mut local =
+        LocalResources::from(["fs", "app", "unmanaged", "db"].map(|it| (it.into(), false)));
+    planner.local = local.clone();
+    let record = r#"<cib><configuration/><status><ownership>
+        <owner resource="fs" node-id="1" on-loss="stop" budget-ms="60200"/></ownership></status></cib>"#;
+    planner.recompute(&Cib::parse(record, &Limits::default()).unwrap(), "1");
+    let mut due = |local: &LocalResources, ms| {
+        let due = planner.take_due_operations(local, ms).into_iter();
+        Vec::from_iter(due.map(|(op, timeout_ms)| format!("{op} {timeout_ms}"))).join(", ")
+    };
+    assert_eq!(due(&local, 0), "");
+    assert_eq!(due(&local, 100), "app_stop_0 30000");
+    assert_eq!(due(&local, 30_000), "", "app is still running");
+    local.remove("app");
+    assert_eq!(due(&local, 30_000), "fs_stop_0 30000");
+    assert_eq!(due(&local, 60_000), "db_demote_0 10000, db_stop_0 30000");
+}

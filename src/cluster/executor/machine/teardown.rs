@@ -1,0 +1,85 @@
+//! Stops and demotions that the node's stop plan requires after its lease has expired, whatever the
+//! policy engine of the isolated node decides.
+
+use super::*;
+use crate::terms::NodeName;
+
+impl OperationCommand {
+    /// Returns a request to demote or stop a resource unless that is already in progress. The
+    /// executor adds the agent and the parameters with which the resource runs.
+    pub(crate) fn teardown(op: OpKey, timeout_ms: u64, node: &NodeName, feature_set: &str) -> Self {
+        Self {
+            // The maximum term, so that no election cancels the operation.
+            term: Term(u64::MAX),
+            key: own_key(0),
+            op,
+            agent: AgentName::new("", None, ""),
+            node: node.clone(),
+            feature_set: feature_set.to_owned(),
+            params: vec![
+                ("CRM_meta_timeout".into(), timeout_ms.to_string()),
+                ("CRM_meta_on_node".into(), node.to_string()),
+            ],
+            pending: PendingWriteMode::None,
+            shutdown_lock: None,
+        }
+    }
+
+    /// Whether no coordinator has requested this operation.
+    pub(super) fn is_own(&self) -> bool {
+        self.key.uuid == NO_COORDINATOR
+    }
+}
+
+/// Returns the key of an operation that no coordinator has requested.
+pub(super) fn own_key(action: i64) -> TransitionKey {
+    TransitionKey {
+        action,
+        transition: -1,
+        target_rc: OcfExit::OK.0,
+        uuid: NO_COORDINATOR.to_owned(),
+    }
+}
+
+impl Machine {
+    /// Handles a request from [`OperationCommand::teardown`]. A failed stop is not repeated.
+    pub(super) fn tear_down(
+        &mut self,
+        now: Now,
+        mut request: OperationCommand,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(rsc) = self.resources.get(&request.op.rsc) else {
+            return;
+        };
+        let Some(call) = rsc.history.teardown() else {
+            return;
+        };
+        let running = rsc.running.iter().map(|running| &running.op);
+        let waiting = running.chain(&rsc.queue).map(|it| &it.command.op);
+        let failed = rsc.history.current_results().filter(|it| it.failed());
+        let failed_stop = failed.map(|it| &it.op).filter(|it| it.task == Verb::Stop);
+        let is_attempted =
+            (waiting.chain(failed_stop)).any(|op| op.task == Verb::Stop || *op == request.op);
+        let is_needless = request.op.task == Verb::Demote && call.task != Verb::Demote;
+        if is_needless || is_attempted {
+            return;
+        }
+        request.key = own_key(self.next_call);
+        request.agent = call.agent.clone();
+        request.params.extend(call.params.iter().cloned());
+        self.accept(now, request, effects);
+    }
+}
+
+impl Resource {
+    /// Lets an operation of the stop plan count as the coordinator's same command, so that the
+    /// agent does not run twice. Returns false if there is none.
+    pub(super) fn merge_into_teardown(&mut self, command: &OperationCommand) -> bool {
+        let running = self.running.iter_mut().filter(|running| !running.dropped);
+        let mut ops = running.map(|it| &mut it.op).chain(&mut self.queue);
+        let own = ops.find(|it| it.command.is_own() && it.command.op == command.op);
+        own.map(|own| own.command.key = command.key.clone())
+            .is_some()
+    }
+}
