@@ -86,6 +86,8 @@ pub(super) struct StopRule {
     /// Whether the resource is an independent IP address. An address is independent unless it
     /// requires fencing, or is grouped, colocated or ordered with a resource that must wait.
     is_independent: bool,
+    /// Whether other nodes recover the resource only after a device has fenced this node.
+    awaits_device: bool,
     /// Resources that must stop before this one.
     pub(super) after: BTreeSet<RscId>,
 }
@@ -148,6 +150,12 @@ impl StopRules {
     #[doc(hidden)]
     pub fn managed_resources(&self) -> BTreeSet<RscId> {
         self.resources_where(|rule| rule.on_loss != LeaseExpiryAction::Keep)
+    }
+
+    /// Returns the resources whose recovery waits for a fence device instead of a stop budget.
+    #[doc(hidden)]
+    pub fn resources_awaiting_device(&self) -> BTreeSet<RscId> {
+        self.resources_where(|rule| rule.awaits_device)
     }
 
     fn resources_where(&self, matches: impl Fn(&StopRule) -> bool) -> BTreeSet<RscId> {
@@ -303,6 +311,7 @@ fn build_rule(
             && protection.short_lease_ms.is_some()
             && !awaits_fencing
             && !is_cloned(facts, index),
+        awaits_device: protection.has_device && awaits_fencing && rsc.needs_fencing(),
         after: BTreeSet::new(),
     }
 }

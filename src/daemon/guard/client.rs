@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{GuardMessage, Lease, StopCall, WatchdogStatus, socket_path};
+use super::{GuardHint, GuardMessage, Lease, StopCall, WatchdogStatus, socket_path};
 use crate::clock::{Mono, boot_us};
 use crate::executor::Invocation;
 use crate::node::stop_plan::StopPlan;
@@ -31,6 +32,7 @@ pub struct GuardClient {
     resources: BTreeMap<RscId, Option<StopCall>>,
     promoted: BTreeSet<RscId>,
     plan: Arc<StopPlan>,
+    awaiting_device: BTreeSet<RscId>,
     /// Whether the daemon has signed off, so that a missing guard is no longer an error.
     signed_off: bool,
 }
@@ -52,6 +54,7 @@ impl GuardClient {
             resources: BTreeMap::new(),
             promoted: BTreeSet::new(),
             plan: Arc::default(),
+            awaiting_device: BTreeSet::new(),
             signed_off: false,
         }
     }
@@ -90,6 +93,25 @@ impl GuardClient {
             )
             .collect();
         all.iter().all(|message| self.send_message(message).is_ok())
+            && self.send_device_hints(&BTreeSet::new()).is_ok()
+    }
+
+    /// Sets the resources whose recovery waits for a fence device.
+    pub(crate) fn set_awaiting_device(&mut self, resources: BTreeSet<RscId>) {
+        let before = std::mem::replace(&mut self.awaiting_device, resources);
+        let _ = self.send_device_hints(&before);
+    }
+
+    fn send_device_hints(&mut self, before: &BTreeSet<RscId>) -> std::io::Result<()> {
+        let changed = self.awaiting_device.symmetric_difference(before);
+        let hints: Vec<GuardHint> = changed
+            .map(|rsc| GuardHint::AwaitsDevice(rsc.clone(), !before.contains(rsc)))
+            .collect();
+        // The guard of an earlier release would log each one.
+        if hints.is_empty() || before.is_empty() && self.is_outdated() {
+            return Ok(());
+        }
+        hints.iter().try_for_each(|hint| self.send(hint, false))
     }
 
     /// Returns the guard's PID, if connected.
@@ -223,13 +245,17 @@ impl GuardClient {
     /// Sends a message and, if the guard acknowledges this kind of message, waits for the
     /// acknowledgement.
     fn send_message(&mut self, message: &GuardMessage) -> std::io::Result<()> {
+        self.send(message, message.expects_ack())
+    }
+
+    fn send(&mut self, message: &impl Serialize, expects_ack: bool) -> std::io::Result<()> {
         let mut line = serde_json::to_vec(message).map_err(std::io::Error::other)?;
         line.push(b'\n');
         let Some(stream) = &mut self.stream else {
             return Err(std::io::Error::other("no guard is listening"));
         };
         let result = stream.write_all(&line).and_then(|()| {
-            if message.expects_ack() {
+            if expects_ack {
                 stream.read_exact(&mut [0])
             } else {
                 Ok(())

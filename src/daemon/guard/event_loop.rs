@@ -15,7 +15,7 @@ use super::gate::{Gate, GateStatus};
 use super::journal::Journal;
 use super::watch::{GuardDecision, GuardState, StopTask};
 use super::watchdog::{Watchdog, WatchdogSettings, WatchdogStatus};
-use super::{GuardMessage, StopCall, lock_path};
+use super::{GuardHint, GuardMessage, StopCall, lock_path};
 use crate::clock::Mono;
 
 /// Maximum length of a message from the daemon, in bytes. It must fit a stop call with all its
@@ -321,6 +321,10 @@ fn process_messages(
                 Some(message) => (true, message),
                 None => (false, &line[..]),
             };
+            if let Ok(hint) = serde_json::from_slice::<GuardHint>(message) {
+                state.handle_hint(hint);
+                continue;
+            }
             match serde_json::from_slice::<GuardMessage>(message) {
                 Ok(message) => {
                     if let (GuardMessage::Reset, Some(watchdog)) =
@@ -349,6 +353,9 @@ fn process_messages(
         }
     }
     daemons.retain(|daemon| daemon.open);
+    if daemons.is_empty() {
+        state.forget_hints();
+    }
     signed_off
 }
 

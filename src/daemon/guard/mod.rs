@@ -112,6 +112,14 @@ impl GuardMessage {
     }
 }
 
+/// A message from the daemon that the guard can do without. It is not journaled, and applies only
+/// while that daemon lives.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum GuardHint {
+    /// Whether a resource's recovery waits for a fence device instead of its stop budget.
+    AwaitsDevice(RscId, bool),
+}
+
 /// The agent call that stops a resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopCall {

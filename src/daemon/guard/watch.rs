@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::{GuardMessage, Lease, StopCall};
+use super::{GuardHint, GuardMessage, Lease, StopCall};
 use crate::clock::Mono;
 use crate::coordinator::ownership::{ExpiryCommitment, LeaseExpiryAction};
 use crate::node::stop_plan::{StopPlan, StopStep};
@@ -14,6 +14,10 @@ use crate::terms::RscId;
 /// A daemon that sends nothing for this many milliseconds is assumed unable to stop resources
 /// itself.
 const DAEMON_TIMEOUT_MS: u64 = 250;
+
+/// Replaces [`DAEMON_TIMEOUT_MS`] if recovery waits for a fence device, and the daemon stalled
+/// before its lease expired.
+const FENCED_DAEMON_TIMEOUT_MS: u64 = 5_000;
 
 /// How long the daemon has to stop suspended addresses: after a renewal that does not open the
 /// gate, and before the end of the run lease.
@@ -54,6 +58,8 @@ pub(crate) struct GuardState {
     /// Changes of the plan that wait for the end of an address's suspension. They could lift the
     /// gate after another node has taken over.
     deferred_steps: BTreeMap<RscId, Option<StopStep>>,
+    /// The resources whose recovery waits for a fence device, as reported by a connected daemon.
+    awaiting_device: BTreeSet<RscId>,
     /// Whether a new guard takes over when the daemon signs off.
     pub(super) has_successor: bool,
 }
@@ -143,6 +149,7 @@ impl GuardState {
             GuardMessage::Hello(pid) => {
                 self.pid = Some(pid);
                 self.has_successor = false;
+                self.forget_hints();
                 if seeded(Bug::GuardForgets) {
                     self.may_run.clear();
                     self.short_leased.clear();
@@ -184,6 +191,34 @@ impl GuardState {
         changed.iter().for_each(|rsc| self.update_short_leased(rsc));
         self.apply_deferred_steps(now);
         false
+    }
+
+    pub(crate) fn handle_hint(&mut self, hint: GuardHint) {
+        match hint {
+            GuardHint::AwaitsDevice(rsc, true) => self.awaiting_device.insert(rsc),
+            GuardHint::AwaitsDevice(rsc, false) => self.awaiting_device.remove(&rsc),
+        };
+    }
+
+    /// Call this when the daemon has exited.
+    pub(crate) fn forget_hints(&mut self) {
+        self.awaiting_device.clear();
+    }
+
+    /// Returns when a silent daemon is replaced. If no node relies on a stop budget, a daemon that
+    /// has begun to stop resources may use its operations' timeouts: the guard would have to repeat
+    /// them, and their agents could not reach the CIB.
+    fn silence_deadline(&self) -> Mono {
+        let awaits_device = |(call, step): (&StopCall, Option<&StopStep>)| {
+            step.is_some() && self.awaiting_device.contains(call.rsc.base())
+        };
+        if self.lease_until == Mono(0) || !self.lease_bound_resources().all(awaits_device) {
+            self.last_message_at.plus(DAEMON_TIMEOUT_MS)
+        } else if self.last_message_at < self.lease_until {
+            self.last_message_at.plus(FENCED_DAEMON_TIMEOUT_MS)
+        } else {
+            Mono(u64::MAX)
+        }
     }
 
     fn apply_deferred_steps(&mut self, now: Mono) {
@@ -332,7 +367,7 @@ impl GuardState {
         if self.keep || self.lease_bound_resources().next().is_none() {
             return GuardDecision::Wait(now.plus(1_000));
         }
-        let mut until = self.last_message_at.plus(DAEMON_TIMEOUT_MS);
+        let mut until = self.silence_deadline();
         // There is no deadline until a first lease has been received.
         if self.lease_until != Mono(0) && !seeded(Bug::DeadlineIgnored) {
             let deadline = |(_, step): (_, Option<&StopStep>)| match step {

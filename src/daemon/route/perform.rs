@@ -40,10 +40,10 @@ impl Router {
                         .local_resources()
                         .set_short_leases(addresses, file);
                 }
-                self.guard_client
-                    .lock()
-                    .expect("lock is not poisoned")
-                    .send_stop_plan(plan);
+                let mut guard = self.guard_client.lock().expect("lock is not poisoned");
+                guard.set_awaiting_device(rules.resources_awaiting_device());
+                guard.send_stop_plan(plan);
+                drop(guard);
                 self.executor
                     .set_managed_resources(rules.managed_resources());
                 self.reports.set_rules(rules);

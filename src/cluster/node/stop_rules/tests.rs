@@ -158,6 +158,7 @@ fn with_fencing_only_an_address_that_requires_quorum_has_the_short_lease() {
         ..UNFENCED
     };
     let rules = rules(&[], &resources, constraints, protection);
+    assert_eq!(rules.resources_awaiting_device(), ["plain".into()].into());
     let wait_ms = |id| rules.initial_commitment(id)?.short_lease_wait_ms(100);
     assert_eq!(
         ["plain", "lone", "tied"].map(wait_ms),

@@ -407,3 +407,23 @@ fn configuration_change_does_not_cancel_the_removal_behind_a_damaged_gate() {
     state.handle_message(Mono(3_001), GuardMessage::Health);
     assert_eq!(state.gate_target(), None);
 }
+
+#[test]
+fn stalled_daemon_keeps_its_operations_if_recovery_waits_for_a_device() {
+    let stop = |rsc| step(rsc, LeaseExpiryAction::Stop, 120_200, None);
+    let mut state = state_after([stop("db"), stop("web"), may_run("db")]);
+    state.handle_hint(GuardHint::AwaitsDevice("db".into(), true));
+    assert_eq!(state.decide(Mono(6_000)), GuardDecision::Act, "frozen");
+    state.handle_message(Mono(5_900), lease(6_000));
+    assert_eq!(state.decide(Mono(6_500)), GuardDecision::Wait(Mono(10_900)));
+    state.handle_message(Mono(6_500), lease(6_000));
+    assert_eq!(
+        state.decide(Mono(9_000)),
+        GuardDecision::Wait(Mono(126_000))
+    );
+    state.handle_message(Mono(6_500), may_run("web"));
+    assert_eq!(state.decide(Mono(9_000)), GuardDecision::Act);
+    state.handle_message(Mono(6_500), GuardMessage::Gone("web".into()));
+    state.forget_hints();
+    assert_eq!(state.decide(Mono(9_000)), GuardDecision::Act);
+}
