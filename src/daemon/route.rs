@@ -1,6 +1,7 @@
 //! The daemon's main loop. It feeds one event at a time to the node state machine (`node::Machine`)
 //! and performs the resulting effects in order before taking the next event.
 
+mod inherited;
 mod perform;
 
 use std::collections::BTreeMap;
@@ -164,6 +165,7 @@ impl Router {
         let mut leadership = self.raft.leadership();
         let mut tick = tokio::time::interval(TICK_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        self.inherit_resources();
         self.members_changed().await;
         self.poll_watchdog().await;
         self.step(Event::Began).await;

@@ -2,10 +2,9 @@
 //! agent.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use std::time::Duration;
 
@@ -23,19 +22,21 @@ use super::agent::{AgentEnvironment, lsb, ocf, systemd};
 use super::agent_output::{self, AgentOutputStore, RunOutput};
 use super::call_ids::CallIdAllocator;
 use super::local::LocalResourceTracker;
-use super::machine::{Machine, Now};
+use super::machine::{InheritedResources, Machine, Now};
 use super::types::{
     DeviceTask, Effect, Event, Invocation, Metadata, OperationCommand, Outcome, Report, RunId,
 };
 
 mod agent_metadata;
 mod dispatch;
+mod file_version;
 mod journal_store;
 mod logging;
 
 pub use agent_metadata::metadata_text;
 use agent_metadata::read_metadata;
 use dispatch::AttributeReader;
+use file_version::FileVersion;
 use journal_store::JournalStore;
 use logging::{log_failure, log_output, log_success, record_result_metrics};
 
@@ -123,9 +124,24 @@ pub struct Handle {
     steps: Arc<AtomicU64>,
     attributes: Arc<OnceLock<AttributeReader>>,
     units: UnitAdopter,
+    inherited: Arc<Mutex<Option<InheritedResources>>>,
 }
 
 impl Handle {
+    /// Sets the agents and parameters of the resources that the previous daemon left running, and
+    /// the names of the parameters that belong to single operations.
+    #[doc(hidden)]
+    pub fn inherit_resources(
+        &self,
+        running: BTreeMap<RscId, (AgentName, Vec<(String, String)>)>,
+        operation_params: BTreeSet<String>,
+    ) {
+        *self.inherited.lock().expect("lock is not poisoned") = Some(InheritedResources {
+            running,
+            operation_params,
+        });
+    }
+
     /// Sets the resources that the cluster manages on this node, without instance numbers.
     #[doc(hidden)]
     pub fn set_managed_resources(&self, managed: BTreeSet<RscId>) {
@@ -256,6 +272,7 @@ pub fn start_with_agent_registry(
     let units = UnitAdopter::spawn(Arc::clone(&agent_env));
     let driver = ExecutorDriver {
         units: units.clone(),
+        inherited: Arc::default(),
         machine,
         journal_store,
         newest_term,
@@ -279,6 +296,7 @@ pub fn start_with_agent_registry(
         ready: config.ready,
     };
     let attributes = Arc::clone(&driver.attributes);
+    let inherited = Arc::clone(&driver.inherited);
     tokio::spawn(driver.run(inbox));
     (
         Handle {
@@ -290,6 +308,7 @@ pub fn start_with_agent_registry(
             steps,
             attributes,
             units,
+            inherited,
         },
         outbox,
     )
@@ -351,6 +370,7 @@ struct ExecutorDriver {
     steps: Arc<AtomicU64>,
     attributes: Arc<OnceLock<AttributeReader>>,
     units: UnitAdopter,
+    inherited: Arc<Mutex<Option<InheritedResources>>>,
     guard: Option<GuardNotifier>,
     ready: Option<PreStartHook>,
 }
@@ -395,6 +415,9 @@ impl ExecutorDriver {
 
     fn handle(&mut self, events: Vec<Event>) {
         events.iter().for_each(|event| self.note_event(event));
+        if let Some(inherited) = self.inherited.lock().expect("lock is not poisoned").take() {
+            self.machine.inherited = inherited;
+        }
         let mut effects = Vec::new();
         let now = Now {
             mono: Mono::now(),
@@ -648,31 +671,6 @@ pub fn kill_leftover_processes(
         each: ("OCF_RESOURCE_INSTANCE", resource_ids),
     });
     tracing::warn!(%node, resources, killed, "killed leftover resource processes");
-}
-
-/// Identifies a version of a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct FileVersion {
-    inode: u64,
-    size: u64,
-    changed: (i64, i64),
-}
-
-impl FileVersion {
-    fn for_agent(agent_env: &AgentEnvironment, agent: &AgentName) -> Option<Self> {
-        let file = if agent.is_fencing() {
-            find::find_fence(agent_env, &agent.kind)
-        } else {
-            find::find(agent_env, agent)
-        };
-        let meta = std::fs::metadata(file.ok()?).ok()?;
-        let changed = (meta.ctime(), meta.ctime_nsec());
-        Some(Self {
-            inode: meta.ino(),
-            size: meta.len(),
-            changed,
-        })
-    }
 }
 
 impl Drop for ExecutorDriver {

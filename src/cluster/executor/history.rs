@@ -294,6 +294,6 @@ fn without_meta_attributes(params: &[(String, String)]) -> Vec<(String, String)>
         .collect()
 }
 
-fn is_meta(name: &str) -> bool {
+pub(super) fn is_meta(name: &str) -> bool {
     name.starts_with("CRM_meta_") || name == "crm_feature_set"
 }

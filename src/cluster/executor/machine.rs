@@ -37,11 +37,13 @@ use super::types::{
     OperationCommand, Outcome, PendingWriteMode, Report, RunId,
 };
 
+mod inherited;
 mod reports;
 mod resource;
 mod suspension;
 mod teardown;
 
+pub(super) use inherited::InheritedResources;
 use reports::{
     build_execution, cancellation_report, is_reported_pending, rejection_report, report_pending,
     unrecorded_cancellation_report, withdrawal_report,
@@ -86,6 +88,8 @@ pub struct Machine {
     suspended: BTreeMap<RscId, Mono>,
     /// Loaded and saved by the driver.
     pub(super) journal: OperationJournal,
+    /// Set by the driver.
+    pub(super) inherited: InheritedResources,
 }
 
 /// Placeholder for the coordinator's UUID in the key of an operation that no coordinator requested.
@@ -115,6 +119,7 @@ impl Machine {
             is_isolated: false,
             suspended: BTreeMap::new(),
             journal: OperationJournal::default(),
+            inherited: InheritedResources::default(),
         }
     }
 
@@ -472,6 +477,7 @@ impl Machine {
     /// reported a result yet is kept, whether it was requested before or after the history was
     /// deleted. Every command thus gets a result, and every agent run is recorded.
     fn clear_resource(&mut self, rsc: RscId, by: TransitionKey, effects: &mut Vec<Effect>) {
+        self.inherited.running.remove(&rsc);
         if let Some(resource) = self.resources.get_mut(&rsc) {
             resource.history = CachedResourceHistory::default();
             let reported = resource.recurring.values().filter(|r| r.has_reported());
@@ -677,7 +683,7 @@ impl Machine {
             let rsc = self.resources.get_mut(&id).expect("ready resources exist");
             let op = rsc
                 .queue
-                .front()
+                .front_mut()
                 .expect("ready resources have an operation");
             let free = &mut free[class(op)];
             if *free == 0 && op.command.op.task != Verb::Stop {
@@ -690,6 +696,7 @@ impl Machine {
             self.next_run += 1;
             *free = free.saturating_sub(1);
             self.journal.begin(now.mono, &op.command);
+            self.inherited.prepare(op);
             rsc.start_next(now.mono, run, effects);
             if let Some(Effect::Run(_, call)) = effects.last_mut() {
                 self.pass_suspended_addresses(now, call);
@@ -705,11 +712,16 @@ impl Machine {
                 .is_some_and(|running| running.run == run);
             is_this_run.then(|| rsc.running.take().map(|running| (id.clone(), running)))?
         });
-        let Some((id, running)) = found else { return };
+        let Some((id, mut running)) = found else {
+            return;
+        };
         let rsc = self
             .resources
             .get_mut(&id)
             .expect("the entry was just looked up");
+        if !running.dropped && self.inherited.finish(&mut running.op, &outcome) {
+            return rsc.queue.push_front(running.op);
+        }
         let QueuedOp {
             command, call_id, ..
         } = running.op;

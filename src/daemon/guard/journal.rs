@@ -71,11 +71,20 @@ impl Journal {
 
     /// Returns the resources that may be running, or `None` if there is no journal.
     pub(crate) fn resources(dir: &Path) -> Option<BTreeSet<RscId>> {
+        Some(Self::replay(dir)?.resources())
+    }
+
+    /// Like [`Self::resources`], but with their agents and parameters.
+    pub(crate) fn stop_calls(dir: &Path) -> Option<Vec<super::StopCall>> {
+        Some(Self::replay(dir)?.stop_calls())
+    }
+
+    fn replay(dir: &Path) -> Option<GuardState> {
         let mut state = GuardState::default();
         for message in Self::read(dir)?.lines().flat_map(serde_json::from_str) {
             state.handle_message(Mono(0), message);
         }
-        Some(state.resources())
+        Some(state)
     }
 
     /// Returns the lease that a guard last recorded in this boot.
