@@ -103,7 +103,11 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     let gate = Gate::start(&paths.data);
     let watcher = std::thread::spawn(move || {
         if let Err(e) = process::set_realtime_priority() {
-            tracing::debug!(error = %e, "the guard runs without real-time scheduling: {e}");
+            tracing::warn!(
+                error = %e,
+                "failed to enable real-time scheduling for the guard, so high load can delay it: \
+                 {e}; run `crm doctor`"
+            );
         }
         event_loop::serve(
             &socket,

@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use systole_host::process::{self, ProcessExit, ProcessSpec};
+use systole_host::process::{self, ControlGroup, ProcessExit, ProcessSpec};
 
 pub use super::prerequisites::REPORT_KEY;
 use super::prerequisites::{Problem, Problems};
@@ -31,8 +31,26 @@ const DRBDADM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Returns the unmet prerequisites on `node`, encoded for its health report. `agent_path` is the
 /// `PATH` of agents. Blocks on the file system.
 pub async fn report(cib: &Cib, node: &str, agent_path: &str) -> String {
-    let problems = inspect(cib, node, agent_path).await;
+    let mut problems = inspect(cib, node, agent_path).await;
+    problems.extend(inspect_host(cib, node).map(|problem| (String::new(), problem)));
     serde_json::to_string(&problems).expect("problems contain only strings")
+}
+
+/// Checks what the kernel grants this process. It matters only if there is a node to fail over to.
+fn inspect_host(cib: &Cib, node: &str) -> impl Iterator<Item = Problem> + use<> {
+    let facts = facts_of(cib);
+    let is_relevant = facts.nodes.iter().count() > 1;
+    let runs_resources = facts.node_by_name(node).is_some();
+    let is_refused = || {
+        let thread = std::thread::Builder::new().spawn(process::set_realtime_priority);
+        thread.is_ok_and(|it| matches!(it.join(), Ok(Err(_))))
+    };
+    let has_no_cgroup = is_relevant && runs_resources && ControlGroup::base(node).is_none();
+    let problems = [
+        has_no_cgroup.then_some(Problem::NoCgroup),
+        (is_relevant && is_refused()).then_some(Problem::NoRealtimePriority),
+    ];
+    problems.into_iter().flatten()
 }
 
 async fn inspect(cib: &Cib, node: &str, agent_path: &str) -> Problems {

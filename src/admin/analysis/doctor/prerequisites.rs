@@ -34,12 +34,17 @@ pub(super) enum Problem {
     HandlerToolsMissing { tools: Vec<String> },
     /// No handler removes the constraint that the `fence-peer` handler creates.
     UnfenceHandlerUnset,
+    /// The daemon cannot create cgroups for resources.
+    NoCgroup,
+    /// The daemon may not use real-time scheduling.
+    NoRealtimePriority,
     /// A problem that only a later release knows.
     #[serde(other)]
     Unknown,
 }
 
-/// The problems of one node, each with the ID of its resource.
+/// The problems of one node, each with the ID of its resource. It is empty for a problem of the
+/// host.
 pub(super) type Problems = Vec<(String, Problem)>;
 
 /// Returns all findings of this module. Nodes with the same problem share one finding.
@@ -138,12 +143,37 @@ fn finding(resource: String, problem: Problem, nodes: &str) -> Option<Finding> {
              resource (DRBD 8.4: without `.9`)"
                 .to_owned(),
         ),
+        Problem::NoCgroup => (
+            Severity::Warning,
+            "no-cgroup",
+            format!("the daemon cannot create cgroups (v2) on {nodes}"),
+            "Services cannot be killed reliably there. Without fencing, their failover waits for \
+             the stop timeout, and a service whose stop hangs may run twice.",
+            format!(
+                "run the daemon as root from systole.service; if `findmnt -t cgroup2` prints \
+                 nothing, boot with systemd.unified_cgroup_hierarchy=1      (on {nodes})"
+            ),
+        ),
+        Problem::NoRealtimePriority => (
+            Severity::Warning,
+            "no-realtime-priority",
+            format!("the daemon is refused real-time scheduling on {nodes}"),
+            "Under high load, heartbeats and the guard can be delayed until the node counts as \
+             lost.",
+            format!(
+                "run the daemon as root from systole.service; if that is not enough, \
+                 `sysctl kernel.sched_rt_runtime_us=-1` and reload it      (on {nodes})"
+            ),
+        ),
         Problem::Unknown => return None,
     };
     Some(Finding {
         severity,
         kind,
-        object: resource,
+        object: match resource.is_empty() {
+            true => nodes.to_owned(),
+            false => resource,
+        },
         what,
         why,
         command,
