@@ -2,6 +2,7 @@
 //!
 //! Tests that this machine cannot run are reported as skipped, or fail with `CI=true`.
 
+mod invalid_parameters;
 mod keepalived;
 
 use std::path::{Path, PathBuf};

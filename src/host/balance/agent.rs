@@ -56,22 +56,27 @@ async fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
         })
         .filter(|(name, _)| !name.starts_with("CRM_meta_"))
         .collect();
-    let name = resource_name(env)?;
-    let state_dir = StateDir::new(
-        env,
-        params
-            .get("network_namespace")
-            .map_or("", |name| name.trim()),
-    )?;
-    let has_state = state_dir.record_path(&name).exists();
-    // A resource that was never started needs neither the balancer process nor valid parameters.
-    match action {
-        "stop" if !has_state => return Ok(reply_with_exit(OcfExit::OK)),
-        "monitor" | "status" | "reload" | "reload-agent" if !has_state => {
-            return Ok(reply_with_exit(OcfExit::NOT_RUNNING));
+    let namespace = params.get("network_namespace").map_or("", |it| it.trim());
+    let name = resource_name(env);
+    let mut state_dir = StateDir::new(env, namespace);
+    if matches!(
+        action,
+        "stop" | "monitor" | "status" | "reload" | "reload-agent"
+    ) {
+        let started = name.as_ref().ok().and_then(|name| match &state_dir {
+            Ok(dir) => dir.record_path(name).exists().then(|| dir.clone()),
+            // The resource may have been started before the parameter became invalid.
+            Err(_) => StateDir::find(env, name),
+        });
+        // A resource that was never started needs neither the balancer process nor valid
+        // parameters.
+        match started {
+            Some(dir) => state_dir = Ok(dir),
+            None if action == "stop" => return Ok(reply_with_exit(OcfExit::OK)),
+            None => return Ok(reply_with_exit(OcfExit::NOT_RUNNING)),
         }
-        _ => {}
     }
+    let (name, state_dir) = (name?, state_dir?);
     match state_dir.enter_namespace() {
         // The network namespace was deleted, and its tables with it. Only the balancer process and
         // the resource's state file are left to clean up.

@@ -66,6 +66,18 @@ impl StateDir {
         })
     }
 
+    /// Returns the directory that has a record of this resource, in whichever network namespace.
+    pub(super) fn find(env: &Env, name: &str) -> Option<Self> {
+        let own = Self::new(env, "").ok()?;
+        let entries = fs::read_dir(own.dir.parent()?).ok()?.flatten();
+        let in_namespaces = entries.filter_map(|entry| {
+            let dir = entry.file_name().into_string().ok()?;
+            Self::new(env, dir.strip_prefix("systole-VirtualServer@")?).ok()
+        });
+        let mut all = std::iter::once(own).chain(in_namespaces);
+        all.find(|it| it.record_path(name).exists())
+    }
+
     pub(super) fn socket_path(&self) -> PathBuf {
         self.dir.join("socket")
     }

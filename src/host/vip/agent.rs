@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use super::drain;
 use super::duties::{self, Duty, HelperScope};
-use super::loss;
 use super::param::{self, VipParams};
 use super::plan::{self, AddressPlacement, Health};
 use super::session::NetworkSession;
+use super::{identity, loss};
 use crate::clock::Mono;
 use crate::net::garp::{self, PacketSocket};
 use crate::net::link::{self, LinkError};
@@ -28,7 +28,27 @@ const MAX_REMOVE_ATTEMPTS: u32 = 6;
 const DAD_WAIT_MS: u64 = 15_000;
 
 pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
-    let param = param::parse_params(env, action == "stop")?;
+    let invalid = match param::parse_params(env, false) {
+        Ok(param) => return run_with(action, env, &param),
+        Err(invalid) => invalid,
+    };
+    let run_if_found = |otherwise| match identity::find(env) {
+        Some(param) => run_with(action, env, &param),
+        None => Ok(otherwise),
+    };
+    match action {
+        "stop" => run_if_found(OcfExit::OK),
+        "monitor" | "status" if is_probe(env) => run_if_found(OcfExit::NOT_RUNNING),
+        "monitor" | "status" => match run_if_found(OcfExit::NOT_RUNNING).unwrap_or_else(|e| e.exit)
+        {
+            OcfExit::NOT_RUNNING => Err(OcfError::new(OcfExit::NOT_RUNNING, invalid.reason)),
+            _ => Err(invalid),
+        },
+        _ => Err(invalid),
+    }
+}
+
+fn run_with(action: &str, env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     if let Some(namespace) = &param.namespace
         && let Err(error) = ocf::enter_namespace(namespace)
     {
@@ -45,7 +65,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
         .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
     runtime.block_on(async {
         let session = NetworkSession::open()?;
-        perform(&session, HelperScope::Address, action, env, &param).await
+        perform(&session, HelperScope::Address, action, env, param).await
     })
 }
 
@@ -118,6 +138,7 @@ async fn start(
     for step in &steps {
         session.apply(step).await?;
     }
+    identity::record(env);
     if param.address.lease {
         duties::assign(env, param, scope, Duty::Lease).map_err(|e| {
             OcfError::error(format!(
@@ -193,6 +214,7 @@ async fn stop(session: &NetworkSession, env: &Env, param: &VipParams) -> Result<
             .map_err(lock_error)?,
     );
     remove(session, param).await?;
+    identity::forget(env);
     // If a keeper process is draining connections (see `drain`), leave the address on `lo` for it.
     if drain::is_running(env, param) {
         return Ok(OcfExit::OK);

@@ -23,10 +23,10 @@ impl InProcessAgent {
         })
     }
 
-    /// Returns `None` for an action that needs a process: it blocks, enters a namespace, or leaves a
-    /// process of its own behind.
+    /// Returns `None` for an action that needs a process: it blocks, enters a namespace, leaves a
+    /// process of its own behind, or has invalid parameters.
     pub(crate) async fn run(&self, action: &str, env: &Env) -> Option<Result<OcfExit, OcfError>> {
-        let param = param::parse_params(env, action == "stop").ok()?;
+        let param = param::parse_params(env, false).ok()?;
         let is_supported = match action {
             "monitor" => true,
             "start" | "reload-agent" => !param.announce.check_duplicate,

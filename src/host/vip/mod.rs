@@ -16,6 +16,7 @@ mod announce;
 mod drain;
 mod duties;
 mod helper;
+mod identity;
 mod in_process;
 mod lease;
 mod link_monitor;

@@ -64,9 +64,8 @@ pub(crate) struct VipParams {
     pub(crate) watch: bool,
 }
 
-/// Parses the parameters of an action. `stop` ignores errors in parameters that it does not need,
-/// because a failed stop gets the node fenced. This is safe because a resource with invalid
-/// parameters cannot have started.
+/// Parses the parameters of an action. With `stopping`, errors are ignored in parameters that a
+/// stop does not need, because a failed stop gets the node fenced.
 pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfError> {
     let raw = |name: &str| {
         env.get(&format!("OCF_RESKEY_{name}"))
