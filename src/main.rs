@@ -285,6 +285,13 @@ fn run_virtual_server_agent(args: &[String]) -> Option<u8> {
 }
 
 fn main() -> ExitCode {
+    systole_daemon::capture_panics();
+    let code = dispatch();
+    systole_daemon::flush_log();
+    code
+}
+
+fn dispatch() -> ExitCode {
     if let Some(code) = systole::process::launch_if_called() {
         return ExitCode::from(code);
     }

@@ -59,6 +59,8 @@ pub use command::{InitArgs, JoinArgs, init, join, links, schemas, unit};
 pub use force_quorum::{ForceQuorumArgs, force_quorum};
 pub use guard::process::guard_process;
 pub use log::init as start_log;
+#[doc(hidden)]
+pub use log::{capture_panics, flush as flush_log};
 pub use start::{Options, run};
 pub use stop::{StopArgs, stop};
 pub use token::{TokenArgs, token};

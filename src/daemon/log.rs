@@ -3,11 +3,19 @@
 //! A log message is a complete sentence, and its fields repeat the values that it mentions so that
 //! the journal can be filtered by them (`journalctl F_NODE=host1`). The journal gets every field;
 //! a text line shows only those that add something to the message.
+//!
+//! Each destination has a queue and a thread, so logging never blocks. Call [`flush`] before the
+//! process ends.
+
+mod journal;
+mod queue;
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
+use std::io::{self, Write as _};
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::OnceLock;
+use std::time::Duration;
 
 use tracing::field::{Field, Visit};
 use tracing_subscriber::field::{RecordFields, VisitOutput as _};
@@ -18,10 +26,82 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use systole_admin::out::OutputWriter;
 
+use self::journal::JournalLayer;
+use self::queue::LogQueue;
+use crate::clock::Mono;
+
 /// Environment variable with the log file path, as in Pacemaker; `none` disables the file.
 pub(super) const LOG_FILE_VARIABLE: &str = "PCMK_logfile";
 /// A log file larger than this is renamed to `FILE.1` at the next start.
 const MAX_LOG_BYTES: u64 = 16 << 20;
+/// How long a process that ends waits for its last lines to be written. The next daemon must be up
+/// before the lease ends.
+const FLUSH_TIMEOUT_MS: u64 = 250;
+
+static QUEUES: OnceLock<Vec<LogQueue>> = OnceLock::new();
+
+/// Flushes the log of a program that uses the library, when its main thread ends.
+struct FlushOnDrop;
+
+impl Drop for FlushOnDrop {
+    fn drop(&mut self) {
+        flush();
+    }
+}
+
+thread_local! {
+    static FLUSH_AT_EXIT: FlushOnDrop = const { FlushOnDrop };
+}
+
+/// Waits briefly until all lines have been written.
+pub fn flush() {
+    let deadline = Mono::now().plus(FLUSH_TIMEOUT_MS);
+    let queues = QUEUES.get().map_or(&[][..], Vec::as_slice);
+    while !queues.iter().all(LogQueue::is_empty) && Mono::now() < deadline {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Flushes the log and ends the process.
+pub(crate) fn exit(code: i32) -> ! {
+    flush();
+    std::process::exit(code)
+}
+
+fn start_queue(
+    destination: &'static str,
+    write: impl FnMut(&[u8]) -> io::Result<()> + Send + 'static,
+) -> LogQueue {
+    LogQueue::start(write, move |dropped| {
+        tracing::warn!(
+            dropped,
+            "dropped {dropped} log lines, because {destination} did not accept them"
+        );
+    })
+}
+
+/// Sends panics to the log, if there is one: the default hook blocks on standard error.
+pub fn capture_panics() {
+    let default = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| match QUEUES.get() {
+        Some(_) => log_panic(panic),
+        None => default(panic),
+    }));
+}
+
+fn log_panic(panic: &std::panic::PanicHookInfo<'_>) {
+    let (thread, backtrace) = (std::thread::current(), std::backtrace::Backtrace::capture());
+    let name = thread.name().unwrap_or("<unnamed>");
+    match backtrace.status() {
+        std::backtrace::BacktraceStatus::Captured => {
+            tracing::error!("thread '{name}' {panic}\n{backtrace}")
+        }
+        _ => tracing::error!("thread '{name}' {panic}"),
+    }
+    if name == "main" {
+        flush();
+    }
+}
 
 /// Initializes logging. `SYSTOLE_LOG` sets the filter in tracing's syntax; the default is `info`
 /// for Systole's own messages.
@@ -34,30 +114,34 @@ pub fn init() {
     let file = file.map(|file| open(Path::new(&file)));
     let failed = file.as_ref().and_then(|file| file.as_ref().err());
     let failed = failed.map(ToString::to_string);
-    let file = file.and_then(Result::ok).map(|file| {
+    let file = file.and_then(Result::ok);
+    let file = file.map(|mut file| start_queue("the log file", move |line| file.write_all(line)));
+    let journal = std::env::var_os("JOURNAL_STREAM").and_then(|_| journal::connect().ok());
+    let journal = journal.map(|send| start_queue("the journal", send));
+    let stderr = journal.is_none().then(|| {
+        start_queue("standard error", |line| {
+            OutputWriter::from_stream(io::stderr()).write_all(line)
+        })
+    });
+    let text_layer = |queue: &LogQueue| {
+        let queue = queue.clone();
         tracing_subscriber::fmt::layer()
             .fmt_fields(TextFields)
-            .with_writer(Mutex::new(file))
+            .with_writer(move || queue.clone())
             .with_ansi(false)
             .with_target(false)
             .with_timer(TimestampFormat)
-    });
-    let registry = tracing_subscriber::registry().with(filter).with(file);
-    let journal = std::env::var_os("JOURNAL_STREAM").and_then(|_| tracing_journald::layer().ok());
-    let done = match journal {
-        Some(journal) => registry.with(journal).try_init(),
-        None => {
-            let layer = tracing_subscriber::fmt::layer()
-                .fmt_fields(TextFields)
-                .with_writer(|| OutputWriter::from_stream(std::io::stderr()))
-                .with_ansi(false)
-                .with_target(false)
-                .with_timer(TimestampFormat);
-            registry.with(layer).try_init()
-        }
     };
+    let text_layers: Vec<_> = file.iter().chain(&stderr).map(text_layer).collect();
+    let registry = tracing_subscriber::registry()
+        .with(filter)
+        .with((!text_layers.is_empty()).then_some(text_layers))
+        .with(journal.clone().map(JournalLayer::new));
     // Tests start several daemons in one process; they share the first subscriber.
-    let _ = done;
+    if registry.try_init().is_ok() {
+        let _ = QUEUES.set([file, journal, stderr].into_iter().flatten().collect());
+        FLUSH_AT_EXIT.with(|_| ());
+    }
     if let Some(e) = failed {
         tracing::warn!(error = %e, "failed to open the log file set in {LOG_FILE_VARIABLE}: {e}");
     }
@@ -175,6 +259,8 @@ fn mentions(message: &str, value: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Mutex;
+
     use super::*;
 
     /// Returns the text line of the event that `log` emits, without its timestamp and level.

@@ -75,5 +75,5 @@ pub(super) async fn exit_on_signal(
             tracing::info!("no other node took over leadership before the restart");
         }
     }
-    std::process::exit(CrmExit::TEMPORARY.0);
+    crate::log::exit(CrmExit::TEMPORARY.0);
 }

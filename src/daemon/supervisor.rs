@@ -142,7 +142,7 @@ impl WatchedTasks {
                     tracing::error!(
                         "{name} has made no progress for {seconds} s: restarting the daemon"
                     );
-                    std::process::exit(CrmExit::FATAL.0);
+                    crate::log::exit(CrmExit::FATAL.0);
                 }
             }
         }
