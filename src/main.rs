@@ -80,6 +80,11 @@ enum Command {
              name,\nand get their certificate from the cluster."
     )]
     Remote(RemoteCommandLine),
+    /// Check this node's settings files, as a reload does
+    #[command(after_help = "Examples:\n  systole check-settings\n  \
+        systole check-settings systole.toml.new\n\n\
+        The exit code is 78 if a setting is invalid. An unknown key only causes a warning.")]
+    CheckSettings(systole_daemon::CheckSettingsArgs),
     /// Stop the daemon on this node, after moving its resources away
     #[command(after_help = "Examples:\n  systole stop\n  systole stop --within 5m")]
     Stop(daemon::StopArgs),
@@ -335,6 +340,7 @@ fn dispatch() -> ExitCode {
             Some(RemoteCommand::Join(join)) => daemon::remote::join(&join),
             None => daemon::remote::run(&remote.options),
         },
+        Command::CheckSettings(args) => systole_daemon::check_settings(&args),
         Command::Stop(stop) => daemon::stop(&stop),
         Command::Backup(backup) => daemon::backup(&backup),
         Command::Restore(restore) => daemon::restore(&restore),

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use systole_admin::analysis::doctor::{inspection, latency};
+use systole_admin::analysis::doctor::{inspection, latency, settings::SETTINGS_KEY};
 
 use super::service::Service;
 use crate::clock::{Mono, wall_ms};
@@ -15,6 +15,7 @@ use crate::process::nss;
 use crate::raft::Member;
 use crate::rpc::{HealthReportRequest, NodeHealthReport};
 use crate::sbd;
+use crate::settings;
 use crate::terms::AgentName;
 use crate::xml;
 
@@ -167,14 +168,15 @@ pub(super) async fn local_report(
             .collect::<BTreeSet<_>>()
             .into_iter()
             .map(|agent| {
-                let value = match agent == inspection::REPORT_KEY {
-                    true => Some(runtime.block_on(inspection::report(
+                let value = match agent.as_str() {
+                    inspection::REPORT_KEY => Some(runtime.block_on(inspection::report(
                         &state.cib,
                         &node,
                         &agent_env.path(),
                     ))),
-                    false if agent == latency::DISK_SYNC_KEY => Some(disk_sync_ms.to_string()),
-                    false => agent_digest(&agent_env, agent),
+                    latency::DISK_SYNC_KEY => Some(disk_sync_ms.to_string()),
+                    SETTINGS_KEY => settings::inspect(&settings::node_paths(&agent_env.own_agents)),
+                    _ => agent_digest(&agent_env, agent),
                 };
                 (agent.clone(), value)
             })

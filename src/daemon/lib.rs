@@ -41,6 +41,7 @@ mod runtime;
 mod scheduler_inputs;
 mod secrets;
 mod service;
+mod settings;
 mod shared;
 #[cfg(any(debug_assertions, feature = "simulation"))]
 pub mod simulation;
@@ -61,6 +62,8 @@ pub use guard::process::guard_process;
 pub use log::init as start_log;
 #[doc(hidden)]
 pub use log::{capture_panics, flush as flush_log};
+#[doc(hidden)]
+pub use settings::{CheckSettingsArgs, check_settings};
 pub use start::{Options, run};
 pub use stop::{StopArgs, stop};
 pub use token::{TokenArgs, token};

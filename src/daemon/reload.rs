@@ -1,16 +1,20 @@
 //! Restarts the daemon without stopping resources, to load a new binary or changed settings.
 //! `systemctl reload systole` and package upgrades trigger the restart with SIGUSR2.
 //!
-//! The daemon waits for start and stop operations in progress and transfers leadership. It then
-//! exits as if it had crashed; the next daemon is designed to recover from a crash.
+//! The restart is refused unless the new binary accepts the settings. The daemon waits for start
+//! and stop operations in progress and transfers leadership. It then exits as if it had crashed;
+//! the next daemon is designed to recover from a crash.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::executor::driver::Handle;
 use crate::raft::Raft;
+use crate::rpc::{self, Paths};
+use crate::settings;
 use crate::shared::RouterRequest;
 use crate::terms::{CrmExit, Verb};
 
@@ -21,6 +25,54 @@ const OPERATIONS_TIMEOUT: Duration = Duration::from_secs(60);
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for the longer address lease to be recorded, which needs a majority.
 const LEASE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between checks whether invalid settings have been corrected.
+const REINSPECT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Returns the path from which the next daemon starts. An upgrade may redirect a symlink, and after
+/// one the kernel no longer reports the path.
+fn next_binary() -> PathBuf {
+    let invoked = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    match invoked.is_absolute() && invoked.ends_with("systole") {
+        true => invoked,
+        false => std::env::current_exe().unwrap_or(invoked),
+    }
+}
+
+/// Waits for a request that the next daemon's settings allow. Meanwhile, keeps the last good
+/// settings and the reported problem up to date.
+async fn await_safe_request(requests: &mut Signal, program: &Path, paths: &Paths) {
+    let inspect = || {
+        let paths = paths.clone();
+        tokio::task::spawn_blocking(move || settings::inspect(&paths))
+    };
+    // Not awaited, because the disk may hang.
+    let saved_paths = paths.clone();
+    tokio::task::spawn_blocking(move || {
+        settings::inspect(&saved_paths);
+        if let Err(error) = rpc::save_good_settings(&saved_paths) {
+            tracing::warn!(%error, "failed to save the last good settings: {error}");
+        }
+    });
+    loop {
+        if tokio::time::timeout(REINSPECT_INTERVAL, requests.recv())
+            .await
+            .is_err()
+        {
+            if settings::last_problem().is_some() {
+                let _ = inspect().await;
+            }
+            continue;
+        }
+        let _ = inspect().await;
+        match settings::check_with(program, paths).await {
+            Ok(()) => return,
+            Err(error) => tracing::error!(
+                %error,
+                "refusing to reload; the daemon keeps running with its current settings: {error}"
+            ),
+        }
+    }
+}
 
 /// Waits for the signal, then exits. The service manager immediately starts a new daemon.
 pub(super) async fn exit_on_signal(
@@ -30,7 +82,8 @@ pub(super) async fn exit_on_signal(
     let Ok(mut requests) = signal(SignalKind::user_defined2()) else {
         return;
     };
-    requests.recv().await;
+    let paths = settings::node_paths(&executor.agent_environment().own_agents);
+    await_safe_request(&mut requests, &next_binary(), &paths).await;
     tracing::info!("restarting the daemon; resources keep running");
     let (raft, router) = member.unzip();
     if let Some(router) = router {

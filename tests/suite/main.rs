@@ -15,6 +15,7 @@ mod compatibility;
 mod config_entry_points;
 mod crm_live;
 mod crm_operate;
+mod daemon_environment;
 mod doc_links;
 mod examples;
 mod explain_questions;

@@ -272,6 +272,8 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         lines.extend(full_disk_warning(cluster).map(|text| format!("  * {text}")));
         let watchdog = show::LocalWatchdog::from_status(cluster).and_then(|it| it.problem());
         lines.extend(watchdog.map(|text| format!("  * {text}")));
+        let settings = cluster.more["settings_problem"].as_str();
+        lines.extend(settings.map(|why| format!("  * INVALID SETTINGS on this node: {why}")));
         lines.extend(repeating_actions_warning(cluster).map(|text| format!("  * {text}")));
         let failure = cluster.more["coordinator"]["plan_failure"].as_str();
         lines.extend(failure.map(|why| format!("  * POLICY ENGINE FAILED on this node: {why}")));

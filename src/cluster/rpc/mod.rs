@@ -31,6 +31,7 @@ mod report_part;
 mod scheduler_inputs;
 mod secrets;
 mod server;
+mod settings_files;
 mod short_token;
 mod tls;
 mod token;
@@ -87,6 +88,8 @@ pub use scheduler_inputs::{
 };
 pub use secrets::{SECRETS, SecretRequest, SecretResponse, SecretVersionInfo};
 pub use server::{ListenerHandle, serve as serve_peers};
+#[doc(hidden)]
+pub use settings_files::{check_settings, save_good_settings};
 pub use short_token::{ResolvedToken, ShortToken};
 pub use tls::{CertificateFields, any_node, parse_certificate, this_node, to_pem};
 pub use token::JoinToken;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use uuid::Uuid;
 
-use super::{Error, ProxySettings, WebSettings};
+use super::{Error, ProxySettings, WebSettings, settings_files};
 use crate::files;
 use crate::process::nss;
 use crate::raft::{Identity, MemberRole, Timing};
@@ -123,6 +123,14 @@ impl Settings {
             Some(path) => load_toml(&path),
             None => Ok(Self::default()),
         }
+    }
+
+    /// Like [`Self::load`], but an invalid file is replaced by its last good version.
+    pub(super) fn load_or_last_good(paths: &Paths) -> Result<Self, Error> {
+        let loaded = paths
+            .settings()
+            .map(|file| settings_files::load(paths, &file));
+        loaded.unwrap_or_else(|| Ok(Self::default()))
     }
 }
 
@@ -282,10 +290,14 @@ impl NodeConfig {
     /// Loads the configuration and applies the administrator's settings.
     ///
     /// # Errors
-    /// Fails if the node has not joined, or a file is invalid.
+    /// Fails if the node has not joined, or a file is invalid and no daemon has saved a good
+    /// version of it.
     pub fn load(paths: &Paths) -> Result<Self, Error> {
-        let config = Self::load_stored(paths)?;
-        Ok(config.with_settings(Settings::load(paths)?))
+        if !paths.config().exists() {
+            return Err(crate::raft::Error::NotJoined.into());
+        }
+        let config: Self = settings_files::load(paths, &paths.config())?;
+        Ok(config.with_settings(Settings::load_or_last_good(paths)?))
     }
 
     /// Loads the configuration as stored in the data directory.
@@ -295,31 +307,13 @@ impl NodeConfig {
             return Err(crate::raft::Error::NotJoined.into());
         }
         let config: Self = load_toml(&path)?;
-        match config.sbd_problem() {
+        match sbd_problem(config.sbd.as_ref(), config.watchdog.as_ref()) {
             None => Ok(config),
             Some(detail) => Err(Error::Config {
                 path: path.display().to_string(),
                 detail: detail.into(),
             }),
         }
-    }
-
-    /// Returns the problem with an invalid SBD configuration.
-    fn sbd_problem(&self) -> Option<&'static str> {
-        let devices = &self.sbd.as_ref()?.devices;
-        let mut different = devices.clone();
-        different.sort();
-        different.dedup();
-        if !(1..=3).contains(&devices.len()) || different.len() < devices.len() {
-            return Some(
-                "[sbd] requires one, two or three different disks: devices = \
-                 [\"/dev/disk/by-id/...\"]",
-            );
-        }
-        self.watchdog.is_none().then_some(
-            "[sbd] requires a [watchdog], which resets this node when its disks and peers are \
-             unreachable: add a [watchdog] section with device = \"/dev/watchdog\"",
-        )
     }
 
     fn with_settings(self, set: Settings) -> Self {
@@ -353,7 +347,8 @@ impl NodeConfig {
             path: paths.config().display().to_string(),
             detail: e.to_string(),
         })?;
-        write_private_file(&paths.config(), &text)
+        write_private_file(&paths.config(), &text)?;
+        settings_files::refresh_node_config(paths)
     }
 
     /// Returns the identity that the data directory must match.
@@ -394,6 +389,27 @@ impl NodeConfig {
     }
 }
 
+/// Returns the problem with an invalid SBD configuration.
+pub(super) fn sbd_problem(
+    sbd: Option<&SbdConfig>,
+    watchdog: Option<&Watchdog>,
+) -> Option<&'static str> {
+    let devices = &sbd?.devices;
+    let mut different = devices.clone();
+    different.sort();
+    different.dedup();
+    if !(1..=3).contains(&devices.len()) || different.len() < devices.len() {
+        return Some(
+            "[sbd] requires one, two or three different disks: devices = \
+             [\"/dev/disk/by-id/...\"]",
+        );
+    }
+    watchdog.is_none().then_some(
+        "[sbd] requires a [watchdog], which resets this node when its disks and peers are \
+         unreachable: add a [watchdog] section with device = \"/dev/watchdog\"",
+    )
+}
+
 /// Parses an address with an optional port.
 ///
 /// # Errors
@@ -432,22 +448,31 @@ pub fn lease_address(mut peer: SocketAddr) -> SocketAddr {
 /// Loads a TOML settings file. Unknown settings, such as those of a newer release, only cause a
 /// warning.
 pub(super) fn load_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
+    let (settings, warnings) = parse_toml(path, &read_text_file(path)?)?;
+    for warning in warnings {
+        tracing::warn!(path = %path.display(), "{warning}");
+    }
+    Ok(settings)
+}
+
+/// Parses the text of a settings file. Also returns a warning for each unknown setting.
+pub(super) fn parse_toml<T: DeserializeOwned>(
+    path: &Path,
+    text: &str,
+) -> Result<(T, Vec<String>), Error> {
     let bad = |e: toml::de::Error| Error::Config {
         path: path.display().to_string(),
         detail: e.to_string().trim().into(),
     };
-    let text = read_text_file(path)?;
-    let mut unknown = Vec::new();
-    let settings = toml::Deserializer::parse(&text).map_err(bad)?;
-    let parsed = serde_ignored::deserialize(settings, |name| unknown.push(setting_name(&name)));
-    for name in unknown {
-        tracing::warn!(
-            path = %path.display(),
-            "{}: `{name}` is not a setting of this release and is ignored",
-            path.display()
-        );
-    }
-    parsed.map_err(bad)
+    let mut warnings = Vec::new();
+    let settings = toml::Deserializer::parse(text).map_err(bad)?;
+    let parsed = serde_ignored::deserialize(settings, |name| {
+        let (path, name) = (path.display(), setting_name(&name));
+        warnings.push(format!(
+            "{path}: `{name}` is not a setting of this release and is ignored"
+        ));
+    });
+    Ok((parsed.map_err(bad)?, warnings))
 }
 
 /// Returns a setting's dotted key. `Path` itself prints an optional table as an extra `?` component.

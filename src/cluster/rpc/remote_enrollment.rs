@@ -11,7 +11,7 @@ use super::ca::{self, KeyAndCsr};
 use super::join::{
     self, JoinHandler, JoinRequest, JoinResponse, certificate_expiry, decode_csr, send_join_request,
 };
-use super::node::{Settings, create_data_dir, load_toml, read_text_file, write_private_file};
+use super::node::{Settings, create_data_dir, read_text_file, write_private_file};
 use super::{ADMIN_GROUP, Error, JoinToken, Paths, tls};
 use crate::clock;
 use crate::raft::{ClusterChange, Level, Raft, State};
@@ -31,7 +31,7 @@ pub struct RemoteConfig {
 }
 
 impl RemoteConfig {
-    fn path(paths: &Paths) -> PathBuf {
+    pub(super) fn path(paths: &Paths) -> PathBuf {
         paths.data.join("remote.toml")
     }
 
@@ -57,8 +57,8 @@ impl RemoteConfig {
                 ),
             });
         }
-        let config: Self = load_toml(&path)?;
-        let set = Settings::load(paths)?;
+        let config: Self = super::settings_files::load(paths, &path)?;
+        let set = Settings::load_or_last_good(paths)?;
         Ok(Self {
             admin_group: set.admin_group.unwrap_or(config.admin_group),
             ..config

@@ -102,6 +102,7 @@ impl Service {
             "disk_error": crate::progress::disk_failure(&self.raft),
             "disk_free_mib": crate::diagnostics::free_mib(self.executor.agent_environment()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
+            "settings_problem": crate::settings::last_problem(),
             "two_node": self.two_node_status(),
             "pair_mode": pair::is_enabled(&self.raft.local().cib),
             "level": self.level_status(),

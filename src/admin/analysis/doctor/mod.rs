@@ -15,6 +15,7 @@ pub(crate) mod packages;
 mod pair;
 mod prerequisites;
 mod sbd;
+pub mod settings;
 mod stop_budgets;
 mod watchdog;
 
@@ -80,6 +81,7 @@ pub fn run_all_checks(input: &DoctorInput<'_>) -> Vec<Finding> {
     found.extend(latency::findings(input));
     found.extend(prerequisites::findings(input));
     found.extend(sbd::findings(input));
+    found.extend(settings::findings(input));
     found.extend(load_balancer::findings(input));
     found.extend(pair::findings(input));
     found.sort_by_key(|it| it.severity);
@@ -96,6 +98,7 @@ pub fn health_report_request(facts: &Facts, cluster: &ClusterStatus) -> HealthRe
         agents.push(prerequisites::REPORT_KEY.to_owned());
     }
     agents.push(latency::DISK_SYNC_KEY.to_owned());
+    agents.push(settings::SETTINGS_KEY.to_owned());
     let names = cluster.members.iter().map(|it| it.name.to_string());
     HealthReportRequest {
         agents,

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::latency::DISK_SYNC_KEY;
 use super::packages::{Package, install_advice};
 use super::prerequisites::REPORT_KEY;
+use super::settings::SETTINGS_KEY;
 use super::{DoctorInput, Finding, Severity};
 use crate::{
     analysis::degraded::{DegradedNode, degraded_nodes},
@@ -309,7 +310,7 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
 fn check_agents(reports: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut by_agent: BTreeMap<&str, BTreeMap<Option<&str>, Vec<&str>>> = BTreeMap::new();
     for node in reports {
-        let is_agent = |name: &str| ![REPORT_KEY, DISK_SYNC_KEY].contains(&name);
+        let is_agent = |name: &str| ![REPORT_KEY, DISK_SYNC_KEY, SETTINGS_KEY].contains(&name);
         for (agent, digest) in node.agents.iter().filter(|(name, _)| is_agent(name)) {
             let nodes = by_agent.entry(agent).or_default();
             nodes.entry(digest.as_deref()).or_default().push(&node.name);

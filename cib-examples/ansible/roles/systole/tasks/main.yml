@@ -8,6 +8,7 @@
     content: "{{ systole_settings }}"
     dest: "{{ systole_settings_file }}"
     mode: "0644"
+    validate: systole check-settings %s
   when: systole_settings | length > 0
   register: systole_settings_written
 

@@ -1,0 +1,93 @@
+//! A daemon outlives mistakes in its settings, and a log that nobody reads.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the tests start the program as a person does"
+)]
+
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::one_node::{Node, SYSTOLE, spawn};
+
+fn wait(what: &str, mut condition: impl FnMut() -> bool) {
+    let end = Instant::now() + Duration::from_secs(60);
+    while !condition() {
+        assert!(Instant::now() < end, "timed out until {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn kill(node: &mut Node) {
+    node.daemon.kill().expect("the daemon runs");
+    node.daemon.wait().expect("the daemon ends");
+}
+
+fn request_reload(node: &Node) {
+    kill_process(Pid::from_child(&node.daemon), Signal::USR2).expect("the daemon runs");
+}
+
+fn await_reload(node: &mut Node) {
+    wait("the daemon exits", || {
+        node.daemon.try_wait().unwrap().is_some()
+    });
+    assert_eq!(node.daemon.wait().unwrap().code(), Some(75));
+}
+
+#[test]
+fn invalid_settings_refuse_a_reload_and_survive_a_crash() {
+    let mut node = Node::start();
+    let file = node.home().join("node.toml");
+    wait("the settings are saved", || {
+        file.with_added_extension("good").exists()
+    });
+    let good = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(
+        &file,
+        format!("{good}\n[watchdog]\ndevice = /dev/unquoted\n"),
+    )
+    .unwrap();
+    let (code, message) = node.refused("check-settings");
+    assert!(code == 78 && message.contains("/dev/unquoted"), "{message}");
+
+    let is_reported = |node: &Node| node.ok("crm status").contains("INVALID SETTINGS");
+    request_reload(&node);
+    wait("the mistake is reported", || is_reported(&node));
+    let doctor = node.run(&["crm", "doctor"]).stdout;
+    assert!(String::from_utf8_lossy(&doctor).contains("/dev/unquoted"));
+    assert!(node.daemon.try_wait().unwrap().is_none());
+
+    kill(&mut node);
+    node.daemon = spawn(&node.home());
+    node.wait_until_ready();
+    wait("the next daemon reports it", || is_reported(&node));
+
+    std::fs::write(&file, good).unwrap();
+    wait("the report ends", || !is_reported(&node));
+    request_reload(&node);
+    await_reload(&mut node);
+}
+
+#[test]
+fn daemon_works_and_exits_while_its_log_is_not_read() {
+    let mut node = Node::start();
+    kill(&mut node);
+    let (_reader, mut writer) = std::io::pipe().unwrap();
+    let capacity = rustix::pipe::fcntl_getpipe_size(&writer).unwrap();
+    writer.write_all(&vec![b'\n'; capacity]).unwrap();
+    node.daemon = Command::new(SYSTOLE)
+        .args(["daemon", "--profile", "wan", "--dir"])
+        .arg(node.home())
+        .env_remove("JOURNAL_STREAM")
+        .stdout(Stdio::null())
+        .stderr(writer)
+        .spawn()
+        .unwrap();
+    node.wait_until_ready();
+    node.ok("crm --wait configure property stonith-enabled=false");
+    request_reload(&node);
+    await_reload(&mut node);
+}
