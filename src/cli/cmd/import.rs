@@ -1,6 +1,7 @@
 //! `crm import`: converts the configuration of other software, with a note for every input line.
 
 use std::io::Read;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
@@ -9,7 +10,7 @@ use crate::{
     analysis::pair::{self, Membership},
     args, blocks, decode,
     failure::Failure,
-    import::{self, BlockSyntaxError, ImportContext, ImportResult, Source},
+    import::{self, BlockSyntaxError, ImportContext, ImportResult, PathPermissions, Source},
     language::{Mode, parse_all},
     rpc::Paths,
     scheduler_inputs,
@@ -102,6 +103,8 @@ pub(super) fn local_context<'a>(local_host: &'a str, alerts: &'a str) -> ImportC
         pair: None,
         include: &read_includes,
         read_program: &read_program,
+        find_user: &|user, group| systole_host::process::nss::ids(user, group).ok(),
+        path_permissions: &path_permissions,
         existing: None,
         has_third_vote: false,
     }
@@ -282,13 +285,38 @@ fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>,
     paths.into_iter().map(read).collect()
 }
 
-/// Reads the beginning of a script, given as a path or as a name in `PATH`. Returns `None` if the
-/// file does not exist, and an empty string if it is unreadable or binary.
-fn read_program(program: &str) -> Option<String> {
+fn find_program(program: &str) -> Option<PathBuf> {
     let path = std::env::var("PATH").unwrap_or_default() + ":/usr/local/sbin:/usr/sbin:/sbin";
     // If `program` is an absolute path, `join` ignores `dir`.
     let mut candidates = path.split(':').map(|dir| Path::new(dir).join(program));
-    let found = candidates.find(|path| path.is_file())?;
+    candidates.find(|path| path.is_file())
+}
+
+/// Returns the permissions along the path of a program, both as written and with symlinks resolved.
+fn path_permissions(program: &str) -> Vec<PathPermissions> {
+    let written = find_program(program);
+    let resolved = written.as_ref().and_then(|it| it.canonicalize().ok());
+    let parts = written
+        .iter()
+        .chain(&resolved)
+        .flat_map(|it| it.ancestors());
+    let permissions = parts.filter_map(|path| {
+        let metadata = path.metadata().ok()?;
+        Some(PathPermissions {
+            path: path.display().to_string(),
+            is_dir: metadata.is_dir(),
+            uid: metadata.uid(),
+            gid: metadata.gid(),
+            mode: metadata.mode(),
+        })
+    });
+    permissions.collect()
+}
+
+/// Reads the beginning of a script, given as a path or as a name in `PATH`. Returns `None` if the
+/// file does not exist, and an empty string if it is unreadable or binary.
+fn read_program(program: &str) -> Option<String> {
+    let found = find_program(program)?;
     let mut bytes = Vec::new();
     let read = std::fs::File::open(found)
         .and_then(|file| file.take(MAX_SCRIPT_SIZE).read_to_end(&mut bytes));

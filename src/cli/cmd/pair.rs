@@ -203,12 +203,20 @@ fn import_file(
 
 /// Prints the lines that will not work as they do with keepalived, and returns their number.
 fn warn_of_problems(shell: &mut Shell, imported: &ImportResult) -> usize {
-    let notes = imported.notes.iter();
-    let problems: Vec<_> = notes.filter(|note| note.verdict.is_problem()).collect();
-    for note in &problems {
-        shell.note(&note.to_string());
+    let mut problems = 0;
+    for note in &imported.notes {
+        let is_problem = note.verdict.is_problem();
+        if is_problem
+            || note
+                .verdict
+                .text()
+                .starts_with(crate::import::DISABLED_SCRIPT_NOTE)
+        {
+            shell.note(&note.to_string());
+        }
+        problems += usize::from(is_problem);
     }
-    problems.len()
+    problems
 }
 
 /// Writes the configuration, and waits until all VRRP speakers run.

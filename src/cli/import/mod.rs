@@ -17,6 +17,7 @@ mod quotes;
 mod reload;
 
 pub(crate) use draft::ImportResult;
+pub(crate) use keepalived::{DISABLED_SCRIPT_NOTE, PathPermissions};
 pub(crate) use kind::ImportFormat;
 pub(crate) use note::{BlockSyntaxError, Note};
 
@@ -47,6 +48,8 @@ pub(crate) struct PairSettings {
     pub(crate) probes: bool,
 }
 
+type FindUser<'a> = dyn Fn(&str, Option<&str>) -> Option<(u32, u32)> + 'a;
+
 /// Context supplied by the caller.
 pub(crate) struct ImportContext<'a> {
     /// The local host name, used for files that name no node.
@@ -62,6 +65,10 @@ pub(crate) struct ImportContext<'a> {
     /// Returns the first bytes of a program file on this host, or `None` if the program is not
     /// installed.
     pub(crate) read_program: &'a dyn Fn(&str) -> Option<String>,
+    /// Returns the IDs of a user, and of a group or else the user's own, if they exist on this host.
+    pub(crate) find_user: &'a FindUser<'a>,
+    /// Returns the permissions of a program on this host, and of all directories that lead to it.
+    pub(crate) path_permissions: &'a dyn Fn(&str) -> Vec<PathPermissions>,
     /// The configuration that the result will be applied to, if any.
     pub(crate) existing: Option<&'a Document>,
     /// Whether the cluster already has a third voter, such as a witness.

@@ -26,6 +26,8 @@ pub(super) fn default_context() -> ImportContext<'static> {
         pair: None,
         include: &no_includes,
         read_program: &|_| Some(String::new()),
+        find_user: &|_, _| None,
+        path_permissions: &|_| Vec::new(),
         existing: None,
         has_third_vote: false,
     }

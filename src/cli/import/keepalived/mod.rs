@@ -12,6 +12,7 @@
 mod merge;
 mod model;
 mod read;
+mod script_security;
 mod scripts;
 mod write;
 
@@ -22,6 +23,8 @@ use super::note::{BlockSyntaxError, SourceLocation};
 use super::reload::PreviousImport;
 use super::{ImportContext, Source};
 use crate::blocks;
+
+pub(crate) use script_security::{DISABLED_SCRIPT_NOTE, PathPermissions};
 
 /// Imports all keepalived files.
 pub(super) fn read(
@@ -47,7 +50,7 @@ pub(super) fn read(
                     )),
                 );
             }
-            let tree = blocks::read(
+            let mut tree = blocks::read(
                 &source.file,
                 &source.text,
                 Some(&host.config_id),
@@ -82,7 +85,13 @@ pub(super) fn read(
                 builder.note_converted(at, "${_PWD}", new);
             }
             let uses_vrrp = context.is_mixed || context.pair.is_some();
-            let mut read = read::read(&tree.items, &host.name, uses_vrrp, builder)?;
+            let user = script_security::apply(&mut tree.items, context, builder);
+            if let Some(user) = &user {
+                let new =
+                    format!("params user={user}, as in keepalived; every node needs this user");
+                builder.note_converted(&at, "scripts without a user", new);
+            }
+            let mut read = read::read(&tree.items, &host.name, uses_vrrp, user, builder)?;
             read.is_local = host.name == context.local_host;
             hosts.push(read);
             assigned.push((host.name, &source.file));

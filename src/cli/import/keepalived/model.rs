@@ -60,7 +60,7 @@ pub(super) struct Globals {
     /// The FIFO that receives all state changes.
     pub(super) fifo: Option<(SourceLocation, String)>,
     /// The script that reads `fifo`.
-    pub(super) fifo_reader: Option<(SourceLocation, String)>,
+    pub(super) fifo_reader: Option<NotifyScript>,
     /// Parameters common to all virtual servers.
     pub(super) lvs_params: NamedParams,
     /// The instance whose state determines whether IPVS connections are synced to peers.
@@ -68,7 +68,7 @@ pub(super) struct Globals {
     /// The FIFO that receives only virtual server changes.
     pub(super) server_fifo: Option<String>,
     /// The script that reads `server_fifo`.
-    pub(super) server_fifo_reader: Option<(SourceLocation, String)>,
+    pub(super) server_fifo_reader: Option<NotifyScript>,
 }
 
 /// Gratuitous ARP settings; unset values use the agent's defaults.

@@ -13,6 +13,7 @@ use crate::import::note::BlockSyntaxError;
 
 use super::model::{GarpOptions, HostConfig};
 use crate::blocks::Item;
+pub(super) use notify::user_words;
 pub(super) use server::format_config as server_text;
 
 /// Reads the configuration of one host.
@@ -20,6 +21,7 @@ pub(super) fn read(
     items: &[Item],
     name: &str,
     is_mixed: bool,
+    script_user: Option<String>,
     builder: &mut ImportBuilder,
 ) -> Result<HostConfig, BlockSyntaxError> {
     let mut host = HostConfig {
@@ -27,6 +29,7 @@ pub(super) fn read(
         is_mixed,
         ..HostConfig::default()
     };
+    host.globals.user = script_user;
     // Read referenced definitions first, regardless of their position.
     let all = |word: &'static str| items.iter().filter(move |item| item.is(word));
     for item in all("global_defs") {

@@ -2,6 +2,7 @@ mod keywords;
 mod mixed;
 mod pair;
 mod reload;
+mod script_security;
 mod servers;
 mod tracks;
 

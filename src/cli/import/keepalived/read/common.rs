@@ -35,7 +35,7 @@ pub(super) fn read_lvs_keyword(
             builder.note_converted(at, text, "params fifo of the virtual servers");
         }
         "lvs_notify_fifo_script" => {
-            globals.server_fifo_reader = Some((at.clone(), value(line)?.to_owned()));
+            globals.server_fifo_reader = Some(super::notify::read_fifo_script(line)?);
             builder.note_converted(
                 at,
                 text,

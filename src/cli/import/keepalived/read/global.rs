@@ -194,10 +194,10 @@ fn read_other_keyword(
                 "params user of checks, alerts and virtual servers",
             );
         }
-        "enable_script_security" => builder.note_not_needed(
+        "enable_script_security" => builder.note_converted(
             at,
             text,
-            "scripts run as their configured user; protect them with file permissions",
+            "the import leaves out scripts that would run as root and that other users can change",
         ),
         "notify_fifo" | "vrrp_notify_fifo" => {
             let fifo = value(line)?;
@@ -210,7 +210,7 @@ fn read_other_keyword(
             builder.note_converted(at, text, new);
         }
         "notify_fifo_script" | "vrrp_notify_fifo_script" => {
-            globals.fifo_reader = Some((at.clone(), value(line)?.to_owned()));
+            globals.fifo_reader = Some(notify::read_fifo_script(line)?);
             builder.note_converted(
                 at,
                 text,

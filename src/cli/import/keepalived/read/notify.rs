@@ -87,13 +87,7 @@ fn split_command<'l>(
 ) -> Result<(String, &'l [String]), BlockSyntaxError> {
     let program = value(line)?;
     let rest = &line.words[2..];
-    // `notify_master /etc/keepalived/notify.sh master` is common. keepalived takes `master` as a
-    // user name, but such a user rarely exists, so treat the word as an argument of the script.
-    let is_state = |word: &String| {
-        let word = word.to_ascii_lowercase();
-        matches!(word.as_str(), "master" | "backup" | "fault" | "stop")
-    };
-    if rest.first().is_some_and(is_state) || rest.len() > 2 {
+    if user_words(line) != rest {
         let words = rest.join(" ");
         let new = "arguments of the script; keepalived treats them as a user name because the script \
              and its arguments are not quoted";
@@ -101,4 +95,28 @@ fn split_command<'l>(
         return Ok((format!("{program} {words}"), &[]));
     }
     Ok((program.to_owned(), rest))
+}
+
+/// Returns the user and group that follow the command of a line, if any.
+pub(in crate::import::keepalived) fn user_words(line: &Item) -> &[String] {
+    let rest = line.words.get(2..).unwrap_or_default();
+    // `notify_master /etc/keepalived/notify.sh master` is common. keepalived takes `master` as a
+    // user name, but such a user rarely exists, so treat the word as an argument of the script.
+    let is_state = |word: &String| {
+        let word = word.to_ascii_lowercase();
+        matches!(word.as_str(), "master" | "backup" | "fault" | "stop")
+    };
+    match rest.first().is_some_and(is_state) || rest.len() > 2 {
+        true => &[],
+        false => rest,
+    }
+}
+
+/// Reads the script of a FIFO. Its user is unset if the line names none.
+pub(super) fn read_fifo_script(line: &Item) -> Result<NotifyScript, BlockSyntaxError> {
+    Ok(NotifyScript {
+        at: line.at.clone(),
+        command: value(line)?.to_owned(),
+        user: format_user(user_words(line)),
+    })
 }

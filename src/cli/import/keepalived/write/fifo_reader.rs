@@ -15,6 +15,7 @@ use super::{FailoverUnit, check, unique_id};
 struct FifoReader<'m> {
     program: &'m str,
     fifo: &'m str,
+    user: Option<&'m str>,
     /// Whether only virtual servers write to the FIFO.
     is_for_servers: bool,
 }
@@ -41,9 +42,10 @@ pub(super) fn write(
                 true,
             ),
         ] {
-            let Some((at, program)) = reader else {
+            let Some(script) = reader else {
                 continue;
             };
+            let (at, program) = (&script.at, &script.command);
             let Some(fifo) = fifo else {
                 let word = if is_for_servers {
                     "lvs_notify_fifo"
@@ -57,6 +59,7 @@ pub(super) fn write(
             let reader = FifoReader {
                 program,
                 fifo,
+                user: script.user.as_deref().or(globals.user.as_deref()),
                 is_for_servers,
             };
             let known = readers.entry(reader).or_insert((at, Vec::new()));
@@ -65,7 +68,11 @@ pub(super) fn write(
     }
     for (reader, (at, on_hosts)) in readers {
         let name = unique_id("notify-reader", builder);
-        let args = format!("--reader {} {}", reader.fifo, reader.program);
+        let user = reader.user.filter(|user| *user != "root");
+        let user = user
+            .map(|user| format!("--user {user} "))
+            .unwrap_or_default();
+        let args = format!("--reader {user}{} {}", reader.fifo, reader.program);
         let params = [
             ("command", format!("{alerts}/alert_notify")),
             ("args", args),
