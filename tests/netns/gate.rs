@@ -35,6 +35,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         damaged_tables_are_restored,
     ),
     (
+        "gate::host_settings_do_not_silence_addresses",
+        host_settings_do_not_silence_addresses,
+    ),
+    (
         "gate::closed_gate_survives_edits",
         closed_gate_survives_edits,
     ),
@@ -214,6 +218,30 @@ fn address_that_requires_quorum_does_not_wait_for_fencing() {
             logs.contains("the short lease of host2 has expired"),
             "{logs}"
         );
+    });
+}
+
+fn host_settings_do_not_silence_addresses() {
+    with_gate(&[NO_FENCING], |stage| {
+        let run = |line: &str| shell(stage.lab, "host2", line);
+        let saved = run("nft list ruleset");
+        run("ip link set lo arp off");
+        await_covered(stage, false);
+        run("ip link set lo arp on");
+        await_covered(stage, true);
+
+        // A firewall reload brings back tables that the node no longer needs.
+        let is_absent = || run("nft list tables").is_empty();
+        stage
+            .cluster
+            .load("group both vip vip6 app\nprimitive app ocf:systole:Dummy\n")
+            .unwrap();
+        stage.cluster.wait("no gate", 30_000, is_absent).unwrap();
+        run(&format!("nft -f - <<'RULES'\n{saved}\nRULES"));
+        stage
+            .cluster
+            .wait("no old gate", 30_000, is_absent)
+            .unwrap();
     });
 }
 

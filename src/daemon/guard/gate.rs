@@ -30,6 +30,10 @@ const RETRY_DELAY_MS: u64 = 10_000;
 const MAX_READ_FAILURES: u32 = 3;
 /// Interval between the attempts after that.
 const READ_RETRY_DELAY_MS: u64 = 1_000;
+/// Interval between checks that renewals reach the kernel's timers.
+const TIMER_CHECK_INTERVAL_MS: u64 = 250;
+/// After this many checks in a row that find an open gate without its timers, it covers no address.
+const MAX_TIMER_MISSES: u32 = 3;
 
 /// The result of a [`Job`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,8 +66,9 @@ struct GateProgress {
     /// Set after a failure: the tables may be damaged, and nothing is tried before this time.
     retry_at: Option<Mono>,
     is_ready: bool,
-    /// Whether the tables are certainly absent and not needed, so that there is nothing to check.
-    is_idle: bool,
+    /// Until when the tables are not looked for, because they were absent and are not needed. A
+    /// firewall reload can bring them back.
+    idle_until: Mono,
     /// When this guard's last renewal ends.
     renewed_until: Mono,
     /// When the gate closes or has closed, if it covers an address.
@@ -73,6 +78,11 @@ struct GateProgress {
     is_damaged: bool,
     /// Verifications in a row that could not read the tables.
     read_failures: u32,
+    /// Until when the last renewal keeps the timers running, despite their rounded timeouts.
+    surely_open_until: Mono,
+    timers_checked_at: Mono,
+    /// Checks in a row that found a timer missing.
+    timer_misses: u32,
 }
 
 impl GateProgress {
@@ -83,7 +93,7 @@ impl GateProgress {
     /// Whether the gate has nothing to enforce, and needs no renewal or check yet.
     fn may_skip_update(&self, now: Mono, target: Option<&GateTarget>) -> bool {
         let Some(target) = target else {
-            return self.is_idle;
+            return now < self.idle_until;
         };
         let is_settled = self.running.is_none() && self.is_intact() && target.is_complete;
         let is_fresh = self.renewed_until.since(now) > MAX_OPEN_MS - EMPTY_GATE_INTERVAL_MS;
@@ -100,8 +110,35 @@ impl GateProgress {
         let is_due = open_ms > 0 || self.renewed_until > now;
         is_due.then(|| {
             self.renewed_until = now.plus(open_ms);
+            self.surely_open_until =
+                now.plus((open_ms - open_ms / 8).saturating_sub(TIMER_SLACK_MS));
             open_ms
         })
+    }
+
+    /// Whether the last renewal should have left the timers running, and that is due for a check.
+    fn is_timer_check_due(&self, now: Mono) -> bool {
+        self.running.is_none()
+            && self.covered.is_some()
+            && now < self.surely_open_until
+            && now.since(self.timers_checked_at) >= TIMER_CHECK_INTERVAL_MS
+    }
+
+    /// Records whether the timers ran. `now` is the time after they were read.
+    fn finish_timer_check(&mut self, now: Mono, is_open: Option<bool>) {
+        self.timers_checked_at = now;
+        match is_open {
+            Some(true) => self.timer_misses = 0,
+            Some(false) if now < self.surely_open_until => {
+                self.timer_misses = self.timer_misses.saturating_add(1);
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether renewals open the gate. If not, it would silence addresses that may answer.
+    fn is_renewable(&self) -> bool {
+        self.timer_misses < MAX_TIMER_MISSES
     }
 
     /// Returns a verification if the rule set has changed since the last one.
@@ -153,6 +190,10 @@ impl GateProgress {
         if has_succeeded && matches!(&self.running, Some(Job::Cover(it)) if !it.is_empty()) {
             self.verified.0 = self.verified.0.map(|it| it.wrapping_add(1));
         }
+        // New tables have no timers until the next renewal.
+        if matches!(self.running, Some(Job::Install(_))) {
+            self.surely_open_until = now;
+        }
         self.retry_at = (!has_succeeded).then(|| now.plus(RETRY_DELAY_MS));
         self.covered = match self.running.take().filter(|_| has_succeeded) {
             Some(Job::Install(addresses) | Job::Cover(addresses)) => Some(addresses),
@@ -166,7 +207,8 @@ impl GateProgress {
         if self.running.is_some() || self.retry_at.is_some_and(|at| now < at) {
             return None;
         }
-        self.is_idle = target.is_none() && !exists;
+        let is_idle = target.is_none() && !exists;
+        self.idle_until = now.plus(if is_idle { EMPTY_GATE_INTERVAL_MS } else { 0 });
         self.running = match target {
             None => {
                 self.is_ready = false;
@@ -179,6 +221,10 @@ impl GateProgress {
                     .values()
                     .filter(|_| target.open_until <= now);
                 Some(Job::Install(silent.copied().collect()))
+            }
+            Some(_) if !self.is_renewable() => {
+                self.is_ready = false;
+                (!self.covers_nothing()).then(|| Job::Cover(BTreeSet::new()))
             }
             Some(target) => {
                 let addresses = || target.addresses.values().copied().collect();
@@ -250,7 +296,9 @@ impl Gate {
             }
             Err(TryRecvError::Empty) => {}
         }
-        let (exists, now) = (self.renew(target), Mono::now());
+        self.check_timers();
+        let exists = self.renew(target) && !self.timer.lacks_tables();
+        let now = Mono::now();
         let mut generation = || self.timer.generation();
         // The first address must not be added to tables that were damaged in the meantime.
         let check =
@@ -261,8 +309,26 @@ impl Gate {
         }
     }
 
+    /// Checks that the previous renewal has arrived. The kernel may deliver one a little later.
+    fn check_timers(&mut self) {
+        if !self.progress.is_timer_check_due(Mono::now()) {
+            return;
+        }
+        let (was_renewable, is_open) = (self.progress.is_renewable(), self.timer.is_open());
+        self.progress.finish_timer_check(Mono::now(), is_open);
+        match (was_renewable, self.progress.is_renewable()) {
+            (true, false) => tracing::warn!(
+                "the address gate is out of use, because its renewals do not arrive: run `ip link \
+                 set lo arp on`, and let the firewall pass ARP and UDP on lo; until then, only the \
+                 daemon or the guard can end an independent address"
+            ),
+            (false, true) => tracing::info!("the address gate is in use again"),
+            _ => {}
+        }
+    }
+
     /// Sets the kernel's timer, and corrects it if this thread was interrupted meanwhile. Returns
-    /// whether the tables exist.
+    /// whether the renewal was dropped, as the tables do.
     fn renew(&mut self, target: Option<&GateTarget>) -> bool {
         let began = Mono::now();
         let open_ms = self.progress.next_renewal_ms(began, target);
@@ -468,6 +534,31 @@ mod tests {
         assert_eq!(progress.next_job(Mono(0), true, None), Some(Job::Remove));
         progress.finish_job(Mono(0), JobResult::Succeeded);
         assert_eq!(progress.next_job(Mono(0), false, None), None);
-        assert!(progress.is_idle);
+        assert!(progress.may_skip_update(Mono(1), None));
+        assert!(!progress.may_skip_update(Mono(EMPTY_GATE_INTERVAL_MS), None));
+    }
+
+    #[test]
+    fn gate_that_renewals_do_not_open_covers_nothing_until_they_do() {
+        let open = GateTarget {
+            open_until: Mono(30_000),
+            ..target()
+        };
+        let mut progress = GateProgress::default();
+        converge(&mut progress, false, &open);
+        progress.next_renewal_ms(Mono(20_000), Some(&open));
+        let mut check = |ms, is_open| {
+            progress.finish_timer_check(Mono(ms), Some(is_open));
+            (converge(&mut progress, true, &open), progress.is_reliable())
+        };
+        assert_eq!(check(20_250, false), (vec![], true));
+        assert_eq!(check(20_500, false), (vec![], true));
+        assert_eq!(check(29_900, false), (vec![], true), "it may have expired");
+        assert_eq!(
+            check(20_750, false),
+            (vec![Job::Cover(BTreeSet::new())], false)
+        );
+        let cover = Job::Cover(target().addresses.into_values().collect());
+        assert_eq!(check(21_000, true), (vec![cover], true));
     }
 }

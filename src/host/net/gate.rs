@@ -9,6 +9,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::os::fd::AsRawFd as _;
 
+use netlink_packet_netfilter::NetfilterProtoFamily as Family;
 use nix::sys::socket::{LinkAddr, MsgFlags, sendto};
 use socket2::{Domain, SockRef, Socket, Type};
 
@@ -135,6 +136,7 @@ impl GateControl {
 #[derive(Debug)]
 pub struct GateTimer {
     mark: u32,
+    name: String,
     ip: UdpSocket,
     arp: Socket,
     loopback: LinkAddr,
@@ -159,6 +161,7 @@ impl GateTimer {
             .ok_or_else(|| io::Error::other("there is no interface lo"))?;
         Ok(Self {
             mark: tables.mark,
+            name: tables.name(),
             ip,
             arp,
             loopback,
@@ -171,8 +174,24 @@ impl GateTimer {
         self.netlink.generation().ok()
     }
 
+    /// Whether the tables are certainly absent. Another program's rule can drop a renewal too.
+    #[doc(hidden)]
+    pub fn lacks_tables(&mut self) -> bool {
+        self.netlink.lacks_table(Family::Inet, &self.name)
+    }
+
+    /// Whether the timers for both IP and ARP are running, or `None` if they cannot be read.
+    #[doc(hidden)]
+    pub fn is_open(&mut self) -> Option<bool> {
+        let mut is_running = |family| {
+            let timers = self.netlink.elements(family, &self.name, rules::OPEN.name);
+            timers.ok().map(|it| !it.is_empty())
+        };
+        Some(is_running(Family::Inet)? && is_running(Family::ARP)?)
+    }
+
     /// Keeps the gate open for at most `open_ms` from now, but for no less than 10 ms. `None` leaves
-    /// the timer as it is. Returns whether the tables exist.
+    /// the timer as it is. Returns whether the renewal was dropped, as the tables do.
     pub fn renew(&self, open_ms: Option<u64>) -> bool {
         let mark = self.mark | open_ms.map_or(PROBE_STEP, step_for);
         let sent = (SockRef::from(&self.ip).set_mark(mark)).map(|()| self.ip.send(&[]));
