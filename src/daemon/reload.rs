@@ -1,9 +1,9 @@
 //! Restarts the daemon without stopping resources, to load a new binary or changed settings.
 //! `systemctl reload systole` and package upgrades trigger the restart with SIGUSR2.
 //!
-//! The restart is refused unless the new binary accepts the settings. The daemon waits for start
-//! and stop operations in progress and transfers leadership. It then exits as if it had crashed;
-//! the next daemon is designed to recover from a crash.
+//! The restart is refused unless the new binary accepts the settings and the store can be written.
+//! The daemon waits for start and stop operations in progress and transfers leadership. It then
+//! exits as if it had crashed; the next daemon is designed to recover from a crash.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -83,9 +83,20 @@ pub(super) async fn exit_on_signal(
         return;
     };
     let paths = settings::node_paths(&executor.agent_environment().own_agents);
-    await_safe_request(&mut requests, &next_binary(), &paths).await;
+    let ((raft, router), program) = (member.unzip(), next_binary());
+    loop {
+        await_safe_request(&mut requests, &program, &paths).await;
+        let Some(raft) = &raft else { break };
+        match crate::progress::check_disk(raft).await {
+            Ok(()) => break,
+            Err(error) => tracing::error!(
+                %error,
+                "refusing to reload, because the next daemon could not start: {error}; repair \
+                 the disk and reload again"
+            ),
+        }
+    }
     tracing::info!("restarting the daemon; resources keep running");
-    let (raft, router) = member.unzip();
     if let Some(router) = router {
         let (allow, allowed) = oneshot::channel();
         let _ = router.send(RouterRequest::Reload(allow));

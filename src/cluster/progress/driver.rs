@@ -32,6 +32,18 @@ pub fn disk_failure(raft: &Raft) -> Option<String> {
     raft.disk_failure()
 }
 
+/// Checks that the store can be written, as a starting daemon requires.
+///
+/// # Errors
+/// The disk's error, or that it is stalled.
+pub async fn check_disk(raft: &Raft) -> Result<(), String> {
+    if raft.disk_failure().is_none() && raft.test_disk(TEST_TIMEOUT).await {
+        return Ok(());
+    }
+    let stalled = || "the disk of the data directory is stalled".into();
+    Err(raft.disk_failure().unwrap_or_else(stalled))
+}
+
 /// Runs for as long as the daemon does.
 pub async fn run(
     raft: Raft,

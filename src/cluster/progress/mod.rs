@@ -14,4 +14,4 @@ mod driver;
 mod monitor;
 
 pub use backlog::{Backlog, BacklogEntry};
-pub use driver::{disk_failure, run};
+pub use driver::{check_disk, disk_failure, run};

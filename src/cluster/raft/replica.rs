@@ -82,6 +82,12 @@ impl Raft {
         self.inner.send_fetch(peer, &request).await.is_some()
     }
 
+    /// Returns whether a write to the store completes in time.
+    pub(crate) async fn test_disk(&self, limit: Duration) -> bool {
+        let write = self.inner.store.write_wait(super::store::Write::Committed);
+        matches!(timeout(limit, write).await, Ok(Ok(())))
+    }
+
     /// Returns the index of the last entry in this node's log.
     pub(crate) fn last_log_index(&self) -> u64 {
         self.inner.log.last().map_or(0, |id| id.index)

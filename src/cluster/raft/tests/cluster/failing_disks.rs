@@ -86,6 +86,9 @@ async fn failing_disk_counts_toward_no_majority_and_does_not_block_a_shutdown() 
     let failing = NodeId(leader.node().0 % 3 + 1);
     cluster.kill(NodeId(failing.0 % 3 + 1)).await;
     set_failing(&cluster.node(failing), true);
+    let limit = Duration::from_secs(2);
+    assert!(!cluster.node(failing).test_disk(limit).await);
+    assert!(leader.test_disk(10 * limit).await);
     assert!(leader.propose(count()).await.is_err());
     assert_eq!(value(&cluster.node(failing), "count"), Some("0".into()));
     let shutdown = tokio::time::timeout(Duration::from_secs(10), cluster.kill(failing));
