@@ -207,8 +207,10 @@ impl GateProgress {
         if self.running.is_some() || self.retry_at.is_some_and(|at| now < at) {
             return None;
         }
-        let is_idle = target.is_none() && !exists;
-        self.idle_until = now.plus(if is_idle { EMPTY_GATE_INTERVAL_MS } else { 0 });
+        self.idle_until = match target.is_none() && !exists {
+            true => now.plus(EMPTY_GATE_INTERVAL_MS),
+            false => Mono(0),
+        };
         self.running = match target {
             None => {
                 self.is_ready = false;
