@@ -1,0 +1,260 @@
+//! The failure matrix: one dependency of the packaged daemon fails on hosts that boot systemd, and
+//! the services' own writes show what the cluster did. See "Failure matrix" in docs/testing.md.
+//!
+//! | Variable | Effect |
+//! |---|---|
+//! | `SYSTOLE_MATRIX=all` | Runs the pairwise-covering list instead of a sample |
+//! | `SYSTOLE_MATRIX_SEED` | Selects another list |
+//! | `SYSTOLE_MATRIX_LOGS` | Directory for the logs of cells with a fault |
+//! | `SYSTOLE_PACKAGES` | Directory with the Debian packages; by default this build is packaged |
+//!
+//! The full name of any meaningful cell runs that cell, even if it is not in the list. Cells need
+//! root, cgroup v2, loop devices, `/dev/net/tun` and [`PROGRAMS`]. Without them they are reported
+//! as ignored; with `CI=true`, that is a failure.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::unwrap_used,
+    clippy::disallowed_methods,
+    missing_docs,
+    reason = "a custom test harness: it prints its results and spawns the programs under test"
+)]
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::{env, fs};
+
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
+use tempfile::TempDir;
+
+use cell::Cell;
+use hosts::{Hosts, run_here};
+
+mod cell;
+mod faults;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
+mod hosts;
+mod known;
+#[path = "../../src/lab/chaos/ledger.rs"]
+#[allow(dead_code, unused_imports, reason = "shared with the chaos test")]
+mod ledger;
+mod plan;
+mod run;
+mod situation;
+mod verdict;
+
+/// These variables tell a child process its cell, and the image of its hosts.
+const CELL: &str = "SYSTOLE_MATRIX_CELL";
+const IMAGE: &str = "SYSTOLE_MATRIX_IMAGE";
+/// A child process prints this before each violation.
+const VIOLATION: &str = "VIOLATED ";
+const DEFAULT_SEED: u64 = 1;
+
+const PROGRAMS: [&str; 12] = [
+    "/lib/systemd/systemd",
+    "/usr/bin/dbus-daemon",
+    "/lib/systemd/system/dbus.service",
+    "/usr/bin/dpkg-shlibdeps",
+    "/usr/bin/ipmi_sim",
+    "/usr/bin/ipmitool",
+    "/usr/bin/pgrep",
+    "/usr/bin/python3",
+    "/usr/sbin/fence_ipmilan",
+    "/usr/sbin/nft",
+    "/sbin/mkfs.ext4",
+    "/bin/ping",
+];
+
+/// What the cells of one run share.
+#[derive(Default)]
+struct Matrix {
+    /// The directory with the hosts' image, which the first cell builds.
+    work: OnceLock<TempDir>,
+    tally: Mutex<Tally>,
+}
+
+#[derive(Default)]
+struct Tally {
+    cells: usize,
+    new_faults: Vec<String>,
+    known_faults: Vec<String>,
+}
+
+/// Returns the path of a file in this directory.
+fn source(name: &str) -> PathBuf {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    root.join("tests/matrix").join(name)
+}
+
+fn main() -> ExitCode {
+    match env::var(CELL) {
+        Ok(name) => inside(&name),
+        Err(_) => outside(),
+    }
+}
+
+fn outside() -> ExitCode {
+    let mut arguments = Arguments::from_args();
+    arguments.test_threads = arguments.test_threads.or(Some(2));
+    let seed = env::var("SYSTOLE_MATRIX_SEED").map_or(DEFAULT_SEED, |it| {
+        it.parse().expect("SYSTOLE_MATRIX_SEED must be a number")
+    });
+    let mut trials = Vec::new();
+    let (cells, generated) = match arguments.filter.as_deref().and_then(Cell::parse) {
+        Some(cell) => (vec![cell], 1),
+        None => {
+            let list = plan::covering(seed);
+            trials = self_tests(list.clone());
+            let generated = list.len();
+            match env::var("SYSTOLE_MATRIX").as_deref() {
+                Ok("all") => (list, generated),
+                _ => (plan::sample(list), generated),
+            }
+        }
+    };
+    let matrix = Arc::new(Matrix::default());
+    trials.extend(cells.into_iter().map(|cell| {
+        let matrix = Arc::clone(&matrix);
+        Trial::ignorable_test(cell.to_string(), move || matrix.run(cell))
+    }));
+    let conclusion = libtest_mimic::run(&arguments, trials);
+    let tally = matrix.tally.lock().unwrap();
+    if tally.cells > 0 {
+        let (new, known) = (&tally.new_faults, &tally.known_faults);
+        known.iter().for_each(|it| println!("known fault: {it}"));
+        new.iter().for_each(|it| println!("NEW FAULT: {it}"));
+        println!(
+            "matrix: ran {} of {generated} cells (seed {seed}); {} new faults, {} known",
+            tally.cells,
+            new.len(),
+            known.len()
+        );
+    }
+    conclusion.exit_code()
+}
+
+/// Tests of the harness itself.
+fn self_tests(list: Vec<Cell>) -> Vec<Trial> {
+    let test = |name: &str, check: Box<dyn FnOnce() + Send>| {
+        Trial::test(format!("harness::{name}"), || {
+            check();
+            Ok(())
+        })
+    };
+    vec![
+        test(
+            "the_list_covers_all_pairs",
+            Box::new(move || plan::check(&list)),
+        ),
+        test("known_faults_name_cells", Box::new(known::check)),
+        test(
+            "expectations_follow_the_guarantees",
+            Box::new(situation::check),
+        ),
+        test("the_ledger_shows_violations", Box::new(verdict::check)),
+    ]
+}
+
+/// Returns what this machine lacks.
+fn unmet_requirement() -> Option<String> {
+    if !rustix::process::geteuid().is_root() {
+        return Some("root".to_owned());
+    }
+    let mut files = PROGRAMS
+        .iter()
+        .chain(&["/dev/loop-control", "/dev/net/tun"]);
+    if let Some(missing) = files.find(|it| !Path::new(it).exists()) {
+        return Some((*missing).to_owned());
+    }
+    let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
+    if !mounts.contains(" cgroup2 rw") {
+        return Some("a writable cgroup v2 hierarchy".to_owned());
+    }
+    let unshare = Command::new("unshare").args(["-mnp", "true"]).output();
+    let has_namespaces = unshare.is_ok_and(|it| it.status.success());
+    (!has_namespaces).then(|| "namespaces".to_owned())
+}
+
+impl Matrix {
+    fn image(&self) -> PathBuf {
+        let work = self.work.get_or_init(|| {
+            let work = TempDir::new().unwrap();
+            let packages = env::var_os("SYSTOLE_PACKAGES").map(PathBuf::from);
+            let packages = packages.unwrap_or_else(|| {
+                let mut build = Command::new(source("../../src/packages/build"));
+                build.args(["--program", env!("CARGO_BIN_EXE_systole")]);
+                run_here(build.args(["--only", "deb", "--fast"]).arg(work.path()));
+                work.path().to_owned()
+            });
+            run_here(Command::new(source("image")).arg(packages).arg(work.path()));
+            work
+        });
+        work.path().join("image")
+    }
+
+    fn run(&self, cell: Cell) -> Result<Completion, Failed> {
+        if let Some(missing) = unmet_requirement() {
+            let why = format!("the failure matrix needs {missing}");
+            fixtures::require(false, &why);
+            return Ok(Completion::ignored_with(why));
+        }
+        let mut child = Command::new(env::current_exe()?);
+        child.env(CELL, cell.to_string()).env(IMAGE, self.image());
+        let output = child.output()?;
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let known = known::faults_of(&cell);
+        let mut tally = self.tally.lock().unwrap();
+        tally.cells += 1;
+        let new_before = tally.new_faults.len();
+        for violation in text.lines().filter_map(|it| it.strip_prefix(VIOLATION)) {
+            let (property, _) = violation.split_once(':').unwrap();
+            match known.iter().find(|it| it.property == property) {
+                Some(it) => {
+                    (tally.known_faults).push(format!("{cell}: {violation}. {}", it.reason))
+                }
+                None => tally.new_faults.push(format!("{cell}: {violation}")),
+            }
+        }
+        if !output.status.success() {
+            tally
+                .new_faults
+                .push(format!("{cell}: the cell did not complete"));
+        }
+        if let Some(dir) = log_dir(&cell).filter(|it| it.exists()) {
+            fs::write(dir.join("timeline"), &text)?;
+        }
+        match tally.new_faults.len() == new_before {
+            true => Ok(Completion::Completed),
+            false => Err(text.into()),
+        }
+    }
+}
+
+fn log_dir(cell: &Cell) -> Option<PathBuf> {
+    env::var_os("SYSTOLE_MATRIX_LOGS").map(|dir| Path::new(&dir).join(cell.to_string()))
+}
+
+fn inside(name: &str) -> ExitCode {
+    if let NamespaceSide::Outside(code) = enter_namespaces().unwrap() {
+        return ExitCode::from(code);
+    }
+    let cell = Cell::parse(name).unwrap();
+    let hosts = Hosts::new(cell.hosts(), Path::new(&env::var_os(IMAGE).unwrap()));
+    let result = catch_unwind(AssertUnwindSafe(|| run::CellRun::run(&hosts, cell)));
+    for violation in result.iter().flatten() {
+        println!("{VIOLATION}{violation}");
+    }
+    if !result.as_ref().is_ok_and(Vec::is_empty) {
+        let default = Path::new(env!("CARGO_TARGET_TMPDIR"))
+            .join("matrix")
+            .join(name);
+        let dir = log_dir(&cell).unwrap_or(default);
+        hosts.save_logs(&dir);
+        println!("logs: {}", dir.display());
+    }
+    ExitCode::from(u8::from(result.is_err()))
+}
