@@ -14,6 +14,7 @@ fn run(function: &str, policy_status: Option<u8>, failing: &str) -> (Vec<String>
     let script = format!(
         "set -e\n. src/packages/steps\nbooted=/ policy={dir}/policy\n\
          drop_old_unit() {{ :; }}\n\
+         check_settings() {{ [ settings != {failing} ]; }}\n\
          systemctl() {{ case $1 in --quiet | daemon-reload) ;; *) echo \"$*\"; [ $1 != {failing} ] ;; esac; }}\n\
          {function}",
         dir = dir.path().display()
@@ -63,4 +64,11 @@ fn a_failed_restart_does_not_abort_the_upgrade() {
         assert_eq!(commands, UPGRADE);
         assert!(errors.contains(".service"), "{errors}");
     }
+}
+
+#[test]
+fn invalid_settings_leave_the_daemons_running() {
+    let (commands, errors) = run("restart_units", None, "settings");
+    assert_eq!(commands, UPGRADE[2..]);
+    assert!(errors.contains("systole.service still runs the previous version"));
 }
