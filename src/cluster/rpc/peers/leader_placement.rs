@@ -69,7 +69,7 @@ fn better_leader(
     };
     let merit = |it: &Candidate| (useful(it).len(), !it.is_witness);
     let is_better = |it: &&Candidate| {
-        !it.is_degraded && useful(it).is_superset(&useful(leader)) && merit(it) > merit(leader)
+        !it.is_degraded && it.reached.is_superset(&leader.reached) && merit(it) > merit(leader)
     };
     let best = others.iter().filter(is_better).max_by_key(|it| merit(it));
     best.map(|it| it.id)
