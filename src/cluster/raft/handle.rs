@@ -143,11 +143,18 @@ impl Raft {
     pub(super) async fn start_on(
         config: Config,
         transport: Arc<dyn Transport>,
-        (store, contents): (Store, Contents),
+        (store, mut contents): (Store, Contents),
         client: Uuid,
     ) -> Result<Self, Error> {
         let identity = config.identity;
         let me = identity.node;
+        // A leader that does not know its voters waits for its disk before it replicates.
+        if let Some((meta, _)) = &contents.snapshot {
+            let index = meta.last_membership.log_id().map_or(0, |id| id.index);
+            let groups = meta.last_membership.membership().get_joint_config();
+            let needs_peers = groups.iter().any(|group| group.len() > 1);
+            (contents.latest_membership).get_or_insert((index, needs_peers));
+        }
         let mut log = Log::new(store.clone(), &contents);
         let stored_proof = contents.peer_dead.clone();
         let machine = Machine::new(store.clone(), contents)?;

@@ -221,6 +221,35 @@ impl ConnectionFactory {
             timing,
         }
     }
+
+    /// Returns for how long this node's disk has been stalled, if another node should lead instead.
+    pub(super) fn disqualifying_stall_ms(&self) -> Option<u64> {
+        let now = Mono::now();
+        let stalled_ms = self.log.disk_progress().stalled_ms(now);
+        let should_yield = (self.acks).should_yield(now, stalled_ms, self.timing.lease_ms);
+        should_yield.then_some(stalled_ms)
+    }
+
+    /// Sends a keepalive in the background, so that several can be in flight on a slow link.
+    pub(super) fn send_keepalive(&self, to: NodeId, vote: Vote) {
+        let (shared, sent_at) = (self.clone(), Mono::now());
+        let keepalive = Message::Append(AppendEntriesRequest {
+            vote,
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        });
+        tokio::spawn(async move {
+            let (transport, encoding) = (shared.transport.as_ref(), shared.log.encoding());
+            let reply = send_request(transport, encoding, to, &keepalive, &[]);
+            if let Ok(Ok(Reply::Append(Ok(AppendEntriesResponse::Success)))) =
+                timeout(LATE_REPLY_TIMEOUT, reply).await
+            {
+                let term = vote.leader_id.term;
+                (shared.acks).record(to, term, Acked::Keepalive, sent_at, Mono::now());
+            }
+        });
+    }
 }
 
 /// The connection to one node.
@@ -257,14 +286,6 @@ impl PeerConnection {
         repeat_until_answered(delay, || send_encoded(transport, self.to, bytes.clone())).await
     }
 
-    /// Returns for how long this node's disk has been stalled, if another node should lead instead.
-    fn disqualifying_stall_ms(&self) -> Option<u64> {
-        let (shared, now) = (&self.shared, Mono::now());
-        let stalled_ms = shared.log.disk_progress().stalled_ms(now);
-        let should_yield = (shared.acks).should_yield(now, stalled_ms, shared.timing.lease_ms);
-        should_yield.then_some(stalled_ms)
-    }
-
     /// Awaits `work`, and sends a keepalive at each heartbeat interval for which `is_due` holds:
     /// openraft sends a follower nothing while a request to it is in flight. Gives up once a later
     /// term has begun.
@@ -287,34 +308,13 @@ impl PeerConnection {
                 )));
             }
             if self.shared.acks.is_leading() && is_due() {
-                self.send_keepalive(vote);
+                self.shared.send_keepalive(self.to, vote);
             }
         }
     }
 
     fn next_keepalive_at(&self) -> Instant {
         Instant::now() + Duration::from_millis(self.shared.timing.heartbeat_ms)
-    }
-
-    /// Sends a keepalive in the background, so that several can be in flight on a slow link.
-    fn send_keepalive(&self, vote: Vote) {
-        let (shared, to, sent_at) = (self.shared.clone(), self.to, Mono::now());
-        let keepalive = Message::Append(AppendEntriesRequest {
-            vote,
-            prev_log_id: None,
-            entries: Vec::new(),
-            leader_commit: None,
-        });
-        tokio::spawn(async move {
-            let (transport, encoding) = (shared.transport.as_ref(), shared.log.encoding());
-            let reply = send_request(transport, encoding, to, &keepalive, &[]);
-            if let Ok(Ok(Reply::Append(Ok(AppendEntriesResponse::Success)))) =
-                timeout(LATE_REPLY_TIMEOUT, reply).await
-            {
-                let term = vote.leader_id.term;
-                (shared.acks).record(to, term, Acked::Keepalive, sent_at, Mono::now());
-            }
-        });
     }
 
     /// Tracks the follower's progress. If the follower lacks an entry that it has acknowledged, its
@@ -368,7 +368,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
         // Stop sending while the disk is stalled, so that another node can lead.
-        if let Some(busy_ms) = self.disqualifying_stall_ms() {
+        if let Some(busy_ms) = self.shared.disqualifying_stall_ms() {
             let why = format!(
                 "replication is suspended: this node's disk has been stalled for {busy_ms} ms"
             );
@@ -417,7 +417,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
                         .log
                         .disk_progress()
                         .wait_until_durable(last.index);
-                    let may_lead = || self.disqualifying_stall_ms().is_none();
+                    let may_lead = || self.shared.disqualifying_stall_ms().is_none();
                     self.with_keepalives((vote, &mut keepalive_at), may_lead, durable)
                         .await?;
                 }

@@ -52,6 +52,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
             ElectionAction::Heartbeat(next) => {
                 // If Raft has stopped, the metrics check below detects it.
                 let _ = inner.core().trigger().heartbeat().await;
+                inner.send_keepalives_while_writing();
                 next
             }
             ElectionAction::Elect => {
@@ -286,6 +287,26 @@ impl Inner {
             *old = now;
             changed
         });
+    }
+
+    /// openraft sends nothing while it waits for this leader's disk, as it does for a change of
+    /// voters.
+    fn send_keepalives_while_writing(&self) {
+        let stalled_ms = self.log.disk_progress().stalled_ms(Mono::now());
+        if stalled_ms < self.config.timing.heartbeat_ms / 3
+            || !self.acks.is_leading()
+            || self.connections.disqualifying_stall_ms().is_some()
+        {
+            return;
+        }
+        let metrics = self.metrics();
+        if metrics.state != ServerState::Leader {
+            return;
+        }
+        let voters = metrics.membership_config.membership().voter_ids();
+        for id in voters.filter(|id| *id != self.me) {
+            self.connections.send_keepalive(id, metrics.vote);
+        }
     }
 
     fn stop_leading(&self) {
