@@ -16,8 +16,8 @@ import json
 import sys
 from pathlib import Path
 
-PRELUDE = set("Option Result Vec String Box Clone Copy Default Send Sync Eq PartialEq Ord Into From".split())
-TRAITS = set("Clone Copy Debug Default Display Eq Error FromStr Hash Iterator Ord PartialEq Send Sync".split())
+PRELUDE = {"Option", "Result", "Vec", "String", "Box", "Clone", "Copy", "Default", "Send", "Sync", "Eq", "PartialEq", "Ord", "Into", "From"}
+TRAITS = {"Clone", "Copy", "Debug", "Default", "Display", "Eq", "Error", "FromStr", "Hash", "Iterator", "Ord", "PartialEq", "Send", "Sync"}
 DERIVED = "Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd"
 
 
