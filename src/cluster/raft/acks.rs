@@ -132,7 +132,8 @@ impl Acks {
         let is_faster = |id: &NodeId| {
             let follower = state.followers.get(id).filter(|_| id != me)?;
             let is_up = follower.contact.plus(lease_ms) >= stalled_since;
-            Some(is_up && stalled_ms > lease_ms + SLOWER_THAN_FOLLOWERS * follower.append_ms)
+            let append_ms = follower.append_ms.max(follower.round_trip.ms());
+            Some(is_up && stalled_ms > lease_ms + SLOWER_THAN_FOLLOWERS * append_ms)
         };
         majority_value(joint, is_faster) == Some(true)
     }
