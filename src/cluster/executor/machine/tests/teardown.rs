@@ -10,6 +10,9 @@ fn tear_down(harness: &mut Harness, op: &str) -> String {
 /// Returns an isolated executor that has run these operations.
 fn isolated(ops: &[&str]) -> Harness {
     let mut harness = Harness::new();
+    // Results wait for the agent's metadata.
+    let agent = "ocf:heartbeat:Dummy".parse().unwrap();
+    harness.step_at(0, Event::Metadata(agent, None));
     for (run, op) in (1..).zip(ops) {
         harness.execute(0, op, "port=1");
         harness.finish_run(0, run, 0);
