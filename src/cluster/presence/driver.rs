@@ -234,8 +234,10 @@ async fn run(
             seen_voter_config = voter_config;
             machine.step(now, Event::RollSeen(voter_config), &mut effects);
         }
-        if let Event::Grant { from, .. } | Event::Answer { from, .. } = event {
-            paths.record_response(from);
+        match &event {
+            Event::Grant { from, grant } => paths.record_response(*from, grant.ask),
+            Event::Answer { from, answer } => paths.record_response(*from, answer.number),
+            _ => {}
         }
         if let Event::HungUp(node) = event
             && probes.get(&node).is_none_or(|task| task.is_finished())

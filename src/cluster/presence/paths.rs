@@ -39,25 +39,27 @@ impl Lane {
 #[derive(Debug, Default)]
 struct LaneSelector {
     sent: u64,
-    waiting: bool,
+    /// The sequence number of the latest heartbeat, until it is answered. On a slow link, responses
+    /// to earlier ones keep arriving, although TCP may be stalled.
+    waiting: Option<u64>,
 }
 
 impl LaneSelector {
     /// One in this many heartbeats uses both lanes regardless, to keep the second connection open.
     const KEEPALIVE_EVERY: u64 = 10;
 
-    fn select_for_heartbeat(&mut self) -> &'static [Lane] {
-        let both = self.waiting || self.sent.is_multiple_of(Self::KEEPALIVE_EVERY);
+    fn select_for_heartbeat(&mut self, number: u64) -> &'static [Lane] {
+        let both = self.waiting.is_some() || self.sent.is_multiple_of(Self::KEEPALIVE_EVERY);
         self.sent += 1;
-        self.waiting = true;
+        self.waiting = Some(number);
         match both {
             true => &[Lane::First, Lane::Second],
             false => &[Lane::First],
         }
     }
 
-    fn record_response(&mut self) {
-        self.waiting = false;
+    fn record_response(&mut self, number: u64) {
+        self.waiting.take_if(|latest| *latest == number);
     }
 }
 
@@ -87,9 +89,9 @@ impl HeartbeatPaths {
         }
     }
 
-    /// Records a response from a node.
-    pub(super) fn record_response(&mut self, from: NodeId) {
-        self.lanes.entry(from).or_default().record_response();
+    /// Records a node's response to the heartbeat with this sequence number.
+    pub(super) fn record_response(&mut self, from: NodeId, number: u64) {
+        self.lanes.entry(from).or_default().record_response(number);
     }
 
     /// Sends a heartbeat to all addresses of a node.
@@ -111,8 +113,12 @@ impl HeartbeatPaths {
             fits && (*link_generation == generation || overlap)
         });
         let lanes = self.lanes.entry(to).or_default();
-        let is_unanswered = lanes.waiting;
-        for lane in lanes.select_for_heartbeat() {
+        let is_unanswered = lanes.waiting.is_some();
+        let number = match request {
+            LeaseRequest::Renewal(renewal) => renewal.ask,
+            LeaseRequest::Heartbeat(heartbeat, ..) => heartbeat.number,
+        };
+        for lane in lanes.select_for_heartbeat(number) {
             for address in &addresses {
                 let link = self.links.entry((to, *address, generation, *lane));
                 let link = link.or_insert_with(|| {
@@ -132,5 +138,21 @@ impl HeartbeatPaths {
                 let _ = link.stream.try_send(request.clone());
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_lanes_are_used_until_the_latest_heartbeat_is_answered() {
+        let mut lanes = LaneSelector::default();
+        lanes.select_for_heartbeat(1);
+        lanes.select_for_heartbeat(2);
+        lanes.record_response(1);
+        assert_eq!(lanes.select_for_heartbeat(3), [Lane::First, Lane::Second]);
+        lanes.record_response(3);
+        assert_eq!(lanes.select_for_heartbeat(4), [Lane::First]);
     }
 }
