@@ -118,6 +118,24 @@ impl Acks {
         })
     }
 
+    /// Returns whether a majority has acknowledged `me` in this term within `timeout_ms`. A follower
+    /// gets two more of its round trips, because TCP delivers in bursts on a slow link.
+    pub(super) fn has_majority(
+        &self,
+        (me, term): (NodeId, u64),
+        joint: &[BTreeSet<NodeId>],
+        now: Mono,
+        timeout_ms: u64,
+    ) -> bool {
+        let state = self.state();
+        let is_recent = |it: &Follower| {
+            it.term == term && now.since(it.contact) < timeout_ms + 2 * it.round_trip.ms()
+        };
+        let supports =
+            |id: &NodeId| Some(*id == me || state.followers.get(id).is_some_and(is_recent));
+        majority_value(joint, supports) == Some(true)
+    }
+
     /// Returns whether this leader should go silent because its disk has made no progress for
     /// `stalled_ms`. That helps only if the other voters are a majority, and clearly faster.
     pub(super) fn should_yield(&self, now: Mono, stalled_ms: u64, lease_ms: u64) -> bool {

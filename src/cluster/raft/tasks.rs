@@ -326,12 +326,15 @@ impl Inner {
         let own_term = metrics.last_applied.as_ref().map(term_of) == Some(metrics.current_term);
         let timing = self.config.timing;
         let ack_timeout_ms = timing.lease_ms + 2 * timing.election_ms;
-        let is_recent = |at: Mono| Mono::now().since(at) < ack_timeout_ms;
+        let joint = metrics.membership_config.membership().get_joint_config();
+        let leader = (self.me, metrics.current_term);
         metrics.state == ServerState::Leader
             && metrics.current_leader == Some(self.me)
             && metrics.running_state.is_ok()
             && own_term
-            && self.majority_ack_time_in(metrics).is_some_and(is_recent)
+            && self
+                .acks
+                .has_majority(leader, joint, Mono::now(), ack_timeout_ms)
             && !self.has_resigned()
     }
 
