@@ -12,7 +12,7 @@ use crate::known;
 /// Number of cells that are compared for each uncovered pair.
 const CANDIDATES: usize = 40;
 /// Number of cells in the gate.
-const SAMPLE_SIZE: usize = 4;
+const SAMPLE_SIZE: usize = 3;
 
 /// Two values on different axes, each as the number that [`Numbering`] gives it.
 type Pair = (usize, usize);

@@ -70,12 +70,8 @@ impl Situation {
     }
 
     pub(crate) fn may_be_fenced(&self, host: &str) -> bool {
-        // Without a working majority, nothing can record that a node has left cleanly.
-        let has_vanished = self.departed.contains(host)
-            && matches!(self.impact(), Impact::Degrades | Impact::Isolates)
-            && !self.is_quorum(|it| self.works(it));
         // In maintenance mode nothing is recovered, so nothing has to be fenced.
-        !self.is_in_maintenance && (self.may_be_lost(host) || has_vanished)
+        !self.is_in_maintenance && self.may_be_lost(host)
     }
 
     /// Whether a service may be stopped or demoted on this host.
