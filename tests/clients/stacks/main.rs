@@ -21,7 +21,7 @@
 use std::process::ExitCode;
 
 use runner::Scenario;
-use stack::ADDRESS;
+use stack::{ADDRESS, Stack};
 
 #[path = "../../support/fixtures.rs"]
 mod fixtures;
@@ -45,6 +45,11 @@ fn main() -> ExitCode {
             "/usr/sbin/mariadbd /usr/lib/galera /usr/lib/ocf/resource.d/heartbeat/galera",
             || test_database("galera"),
         ),
+        (
+            "stacks::mariadb",
+            "/usr/sbin/mariadbd /usr/lib/ocf/resource.d/heartbeat/mysql",
+            test_mariadb,
+        ),
     ])
 }
 
@@ -56,25 +61,47 @@ fn test_database(name: &str) {
             true => "host3",
             false => "host2",
         };
-        let renamed = [("host2", target)];
-        stack.phase("switchover", || {
-            stack.follow("Switch over", &renamed);
-            stack.wait("the address has moved", || {
-                stack.lab.holders(ADDRESS) == [target]
-            });
-            stack.wait_until_redundant();
-        });
-
-        stack.phase("power cut", || stack.lab.crash(target).unwrap());
-        assert!(!stack.lab.switch_log().is_empty(), "no node was fenced");
-
-        let holders = stack.lab.holders(ADDRESS);
-        stack.phase("return", || {
-            stack.lab.boot(target).unwrap();
-            stack.mount_and_boot(target);
-            stack.follow("Return a failed node", &renamed);
-            stack.wait_until_redundant();
-        });
-        assert_eq!(stack.lab.holders(ADDRESS), holders, "the service moved");
+        switch_over_and_cut_power(stack, target);
     });
+}
+
+/// Tests a primary and a replica on host1 and host2, which also have to survive a killed server.
+fn test_mariadb() {
+    stack::run("mariadb", |stack| {
+        let primary = || stack.lab.holders(ADDRESS).remove(0);
+        stack.phase("killed primary", || {
+            stack.must(&primary(), "kill_server");
+            stack.wait_until_redundant();
+        });
+        let replica = if primary() == "host1" {
+            "host2"
+        } else {
+            "host1"
+        };
+        switch_over_and_cut_power(stack, replica);
+    });
+}
+
+/// Moves the service to `target`, cuts that node's power, and returns it.
+fn switch_over_and_cut_power(stack: &Stack<'_>, target: &str) {
+    let renamed = [("host2", target)];
+    stack.phase("switchover", || {
+        stack.follow("Switch over", &renamed);
+        stack.wait("the address has moved", || {
+            stack.lab.holders(ADDRESS) == [target]
+        });
+        stack.wait_until_redundant();
+    });
+
+    stack.phase("power cut", || stack.lab.crash(target).unwrap());
+    assert!(!stack.lab.switch_log().is_empty(), "no node was fenced");
+
+    let holders = stack.lab.holders(ADDRESS);
+    stack.phase("return", || {
+        stack.lab.boot(target).unwrap();
+        stack.mount_and_boot(target);
+        stack.follow("Return a failed node", &renamed);
+        stack.wait_until_redundant();
+    });
+    assert_eq!(stack.lab.holders(ADDRESS), holders, "the service moved");
 }

@@ -106,7 +106,8 @@ impl Stack<'_> {
         self.stage().run(host, &argv)
     }
 
-    fn must(&self, host: &str, commands: &str) -> String {
+    /// Runs commands that must succeed, and returns their output.
+    pub(crate) fn must(&self, host: &str, commands: &str) -> String {
         let ran = self.shell(host, commands);
         assert!(
             ran.code == 0,
