@@ -165,7 +165,7 @@ fn leader_that_nobody_reaches_blames_nobody() {
         let mut w = World::new(voters);
         w.run(60, no_large_packets);
         assert!(w.handovers.is_empty());
-        w.run(20, |peer, ms| no_results(peer, ms));
+        w.run(20, no_results);
         assert_eq!(w.handovers, [NodeId(2)]);
         assert!(!w.excludes() && w.record(NodeId(2)).cause.is_none());
     }

@@ -65,7 +65,12 @@ async fn node_with_a_failing_disk_works_through_its_peers_and_recovers() {
         node.barrier().await.expect("it follows");
         assert_eq!(node.disk_failure(), None);
         let mut counts = Vec::new();
-        while let Some(Ok(Some(change))) = changes.next().now_or_never() {
+        while counts.last().is_none_or(|it| it != "4") {
+            let change = tokio::time::timeout(Duration::from_secs(10), changes.next()).await;
+            let change = change
+                .expect("in time")
+                .expect("none missed")
+                .expect("Raft runs");
             let pair = change.after.root().find_id("count");
             counts.extend(pair.and_then(|it| it.get("value")).map(str::to_owned));
         }
