@@ -362,7 +362,7 @@ impl Router {
                 // lease updates. When the lease expires, that guard kills this daemon and stops all
                 // resources.
                 tokio::time::sleep(Duration::from_secs(20)).await;
-                std::process::exit(crate::terms::CrmExit::PANIC.0);
+                crate::log::exit(crate::terms::CrmExit::PANIC.0);
             }
         }
     }
