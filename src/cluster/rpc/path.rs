@@ -30,7 +30,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
 const OVERDUE_CONNECT_WAIT: Duration = Duration::from_millis(10);
 /// Time after which a connection with unacknowledged data is dropped and re-established. After a
 /// cable failure the kernel would otherwise wait for minutes.
-const UNACKED_TIMEOUT: Duration = Duration::from_millis(1500);
+const UNACKED_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Probe interval of a healthy path.
 const HEALTHY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Probe interval of a path that is down or suspect.
