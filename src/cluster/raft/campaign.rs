@@ -7,8 +7,8 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -16,6 +16,7 @@ use futures_util::stream::FuturesUnordered;
 use openraft::ServerState;
 use tokio::time::{sleep, timeout};
 
+use super::candidacy::{Campaign, CampaignPhase, VoteStatus};
 use super::election::{overrides_earlier_grants, should_grant_pre_vote};
 use super::handle::Inner;
 use super::network::{Message, PreVoteRequest, Reply, send_request};
@@ -30,76 +31,6 @@ use crate::terms::NodeId;
 const CAMPAIGN_TIMEOUT_MS: u64 = 20_000;
 /// Number of pre-votes after a leadership transfer, while the voters' leases run out.
 const TRANSFER_PRE_VOTES: u64 = 10;
-
-/// This node's attempts to become leader. Clones share them.
-#[derive(Clone, Default)]
-pub(crate) struct Candidacy(Arc<Mutex<CandidacyState>>);
-
-#[derive(Default)]
-struct CandidacyState {
-    campaign: Option<Campaign>,
-    /// When this node last began an election or deferred to another candidate. Earlier pre-votes
-    /// are void.
-    superseded_at: Option<Mono>,
-    /// When each voter last replied to a pre-vote, whether or not it granted it.
-    replied_at: BTreeMap<NodeId, Mono>,
-}
-
-/// An election that this node has started.
-struct Campaign {
-    term: u64,
-    /// The openraft instance that runs it.
-    generation: u64,
-    pre_voted_at: Mono,
-    began: Mono,
-    /// The vote requests, which openraft sends once this node's own vote is on disk.
-    votes: BTreeMap<NodeId, VoteStatus>,
-}
-
-/// The state of one vote request.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum VoteStatus {
-    Pending,
-    Granted,
-    /// Rejected, or lost with its connection.
-    Failed,
-}
-
-/// The state of this node's latest election.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum CampaignPhase {
-    /// There is none, or it is decided.
-    Over,
-    /// The node's own vote is not on disk yet. The disk may hang, so other candidates may proceed.
-    SavingVote,
-    /// A majority has voted for this node, or still may.
-    Collecting,
-}
-
-impl Candidacy {
-    fn state(&self) -> MutexGuard<'_, CandidacyState> {
-        self.0.lock().expect("no panic while held")
-    }
-
-    pub(super) fn record_vote(&self, term: u64, voter: NodeId, status: VoteStatus) {
-        let mut state = self.state();
-        let Some(campaign) = &mut state.campaign else {
-            return;
-        };
-        // openraft may know an earlier term than this node has learned from a peer.
-        if campaign.votes.is_empty() && status == VoteStatus::Pending {
-            campaign.term = term;
-        }
-        if campaign.term == term {
-            campaign.votes.insert(voter, status);
-        }
-    }
-
-    /// Voids this node's pending pre-votes.
-    pub(super) fn supersede(&self) {
-        self.state().superseded_at = Some(Mono::now());
-    }
-}
 
 fn is_majority(joint: &[BTreeSet<NodeId>], is_for: impl Fn(&NodeId) -> bool) -> bool {
     (joint.iter()).all(|voters| voters.iter().filter(|id| is_for(id)).count() > voters.len() / 2)

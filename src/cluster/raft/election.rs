@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
-use super::campaign::CampaignPhase;
+use super::candidacy::CampaignPhase;
 use super::types::Timing;
 
 /// Number of elections before backoff starts: enough for a failed leader and its successor.

@@ -224,7 +224,7 @@ impl Raft {
         spawn_in_order(super::tasks::log_disk_stalls(inner()));
         spawn_in_order(super::tasks::reconcile_members(inner()));
         spawn_in_order(super::compaction::run(inner()));
-        spawn_in_order(super::replica::run(inner()));
+        spawn_in_order(inner().run_replica());
         spawn_in_order(level_upgrade::run_level_upgrade(inner()));
         Ok(raft)
     }

@@ -9,6 +9,7 @@ mod acks;
 mod addresses;
 mod batcher;
 mod campaign;
+mod candidacy;
 mod changed_objects;
 mod cluster_level;
 mod codec;

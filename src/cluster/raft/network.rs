@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::acks::{Acked, Acks};
-use super::campaign::{Candidacy, VoteStatus};
+use super::candidacy::{Candidacy, VoteStatus};
 use super::codec::{self, Protobuf, RecordEncoding};
 use super::log::Log;
 use super::two_node::Hello;

@@ -38,40 +38,6 @@ const FETCH_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(1), Duration::
 /// Size of a test message: more than a jumbo frame.
 const TEST_MESSAGE_BYTES: usize = 9_500;
 
-/// Fetches committed entries whenever the store is stalled. Ends when Raft stops.
-pub(super) async fn run(inner: Arc<Inner>) {
-    let mut stop = inner.stop.subscribe();
-    let work = async {
-        let (mut source, mut limit) = (inner.me, FETCH_TIMEOUTS.0);
-        loop {
-            if !inner.needs_replica() {
-                sleep(CHECK_INTERVAL).await;
-                continue;
-            }
-            let leader = match source == inner.me {
-                true => None,
-                false => match timeout(limit, inner.fetch_committed(source)).await {
-                    Ok(leader) => {
-                        limit = FETCH_TIMEOUTS.0.max(limit * 9 / 10);
-                        leader
-                    }
-                    Err(_) => {
-                        limit = FETCH_TIMEOUTS.1.min(limit * 2);
-                        None
-                    }
-                },
-            };
-            source = leader.unwrap_or_else(|| inner.member_after(source));
-            sleep(FETCH_INTERVAL).await;
-        }
-    };
-    tokio::select! {
-        biased;
-        () = work => {}
-        _ = stop.wait_for(|stop| *stop) => {}
-    }
-}
-
 impl Raft {
     /// Returns whether a large message gets to the peer and back.
     pub(crate) async fn test_connection(&self, peer: NodeId) -> bool {
@@ -110,6 +76,40 @@ impl Raft {
 }
 
 impl Inner {
+    /// Fetches committed entries whenever the store is stalled. Ends when Raft stops.
+    pub(super) async fn run_replica(self: Arc<Self>) {
+        let mut stop = self.stop.subscribe();
+        let work = async {
+            let (mut source, mut limit) = (self.me, FETCH_TIMEOUTS.0);
+            loop {
+                if !self.needs_replica() {
+                    sleep(CHECK_INTERVAL).await;
+                    continue;
+                }
+                let leader = match source == self.me {
+                    true => None,
+                    false => match timeout(limit, self.fetch_committed(source)).await {
+                        Ok(leader) => {
+                            limit = FETCH_TIMEOUTS.0.max(limit * 9 / 10);
+                            leader
+                        }
+                        Err(_) => {
+                            limit = FETCH_TIMEOUTS.1.min(limit * 2);
+                            None
+                        }
+                    },
+                };
+                source = leader.unwrap_or_else(|| self.member_after(source));
+                sleep(FETCH_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = work => {}
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+    }
+
     fn is_store_stalled(&self, for_ms: u64) -> bool {
         let health = self.store.health();
         health.failure().is_some() || health.stalled_ms(Mono::now()) > for_ms
