@@ -270,14 +270,14 @@ fn device_whose_reboot_does_not_switch_on_is_not_switched_on() {
 
 #[test]
 fn power_on_yields_to_fencing_and_never_undoes_it() {
-    for (target, afterwards) in [("h2", "; h1: f on h3"), ("h3", "")] {
+    for (target, resumed) in [("h2", "h1: f on h3; "), ("h3", "")] {
         let mut net = cluster();
         net.configure(&["h1"], &[("f", ALL)], &[]);
         reboot_after_off(&mut net);
         net.fence("h1", target, Action::Off);
         assert_eq!(net.log(), format!("h1: kill; h1: f off {target}"));
         net.finish_run(0);
-        assert_eq!(net.log(), format!("h1: done {target} by h1{afterwards}"));
+        assert_eq!(net.log(), format!("{resumed}h1: done {target} by h1"));
     }
 }
 
