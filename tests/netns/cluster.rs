@@ -52,8 +52,8 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         acknowledged_writes_survive_a_leader_change,
     ),
     (
-        "cluster::full_disk_makes_a_node_leave",
-        full_disk_makes_a_node_leave,
+        "cluster::full_disk_degrades_a_node",
+        full_disk_degrades_a_node,
     ),
     ("cluster::cold_start", cold_start),
 ];
@@ -509,7 +509,7 @@ fn acknowledged_writes_survive_a_leader_change() {
     });
 }
 
-fn full_disk_makes_a_node_leave() {
+fn full_disk_degrades_a_node() {
     on_stage(false, |stage| {
         let (active, leader) = (stage.active(), stage.leader());
         let victim = stage
@@ -534,28 +534,30 @@ fn full_disk_makes_a_node_leave() {
         stage.cluster.await_all_online(30_000).unwrap();
         let fill = format!("cat /dev/zero > {disk}/filler 2>/dev/null; true");
         stage.cluster.run(&victim, &["sh", "-c", &fill]).unwrap();
+        let is_degraded = || {
+            let status = stage.cluster.crm(&active, &["status"]).unwrap();
+            status.contains(&format!("node {victim}: degraded"))
+        };
         for number in 0..400 {
-            let value = format!("{number}-{}", "x".repeat(2000));
+            let value = format!("{number}-{}", "x".repeat(20_000));
             let words = ["node", "attribute", &active, "set", "filler", &value];
             stage.cluster.crm(&active, &words).unwrap();
-            if stage.cluster.check_daemons().is_err() {
+            if is_degraded() {
                 break;
             }
         }
-        let error = stage.cluster.check_daemons().unwrap_err().to_string();
-        println!("{error}");
-        assert!(
-            error.contains("space") || error.contains("disk"),
-            "no clear error: {error}"
-        );
+        assert!(is_degraded(), "the full disk is not reported");
+        stage.cluster.check_daemons().unwrap();
+        let status = stage.cluster.crm(&victim, &["status"]).unwrap();
+        assert!(status.contains("No space left"), "{status}");
         assert_eq!(stage.active(), active, "the other hosts must be unaffected");
-        // With free space again, the node rejoins without data loss.
+        // With free space again, the same daemon catches up.
         let free = format!("rm {disk}/filler; mount -o remount,size=200m {disk}");
         stage.cluster.run(&victim, &["sh", "-c", &free]).unwrap();
-        if !stage.lab.is_on(&victim) {
-            stage.lab.boot(&victim).unwrap();
-        }
-        stage.cluster.start_daemon(&victim).unwrap();
+        let has_recovered = || !is_degraded();
+        let waited = stage.cluster.wait("the recovery", 60_000, has_recovered);
+        waited.unwrap();
+        stage.cluster.check_daemons().unwrap();
         stage.cluster.await_all_online(30_000).unwrap();
     });
 }
