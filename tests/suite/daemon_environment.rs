@@ -32,9 +32,18 @@ fn request_reload(node: &Node) {
 
 fn await_reload(node: &mut Node) {
     wait("the daemon exits", || {
-        node.daemon.try_wait().unwrap().is_some()
+        node.daemon
+            .try_wait()
+            .expect("the daemon is a child process")
+            .is_some()
     });
-    assert_eq!(node.daemon.wait().unwrap().code(), Some(75));
+    assert_eq!(
+        node.daemon
+            .wait()
+            .expect("the daemon is a child process")
+            .code(),
+        Some(75)
+    );
 }
 
 #[test]

@@ -145,8 +145,9 @@ fn released_items_keep_their_variants_fields_and_signatures() {
 
 /// Returns the paths that `src/released/` exports. A glob has the name `*`.
 fn exported_paths() -> Vec<String> {
-    let item = Regex::new(r"(?m)^( *)pub (?:(?:mod|fn|type) (\w+)|use ([^;]+);)").unwrap();
-    let last_name = Regex::new(r"(\w+|\*)\s*(?:[,}]|$)").unwrap();
+    let item = Regex::new(r"(?m)^( *)pub (?:(?:mod|fn|type) (\w+)|use ([^;]+);)")
+        .expect("a valid pattern");
+    let last_name = Regex::new(r"(\w+|\*)\s*(?:[,}]|$)").expect("a valid pattern");
     let mut paths = Vec::new();
     for file in rust_files(&repository("src/released")) {
         let (text, mut modules) = (read(&file), Vec::new());
@@ -171,7 +172,10 @@ fn exported_paths() -> Vec<String> {
 fn documented_members() -> Vec<(String, String)> {
     let block = Regex::new(r"(?ms)^(#\[doc\(hidden\)\]\n)?impl(?:<.*?>)? ([^{]+)\{$(.*?)^\}");
     let member = Regex::new(r"(?m)((?:^    #.*\n)*)^    pub (?:const |async )?(?:fn )?(\w+)");
-    let (block, member) = (block.unwrap(), member.unwrap());
+    let (block, member) = (
+        block.expect("a valid pattern"),
+        member.expect("a valid pattern"),
+    );
     let mut members = Vec::new();
     for file in rust_files(&repository("src")) {
         for found in block.captures_iter(&read(&file)) {
