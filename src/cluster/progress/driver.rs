@@ -10,13 +10,15 @@ use super::backlog::Backlog;
 use super::monitor::{Effect, Monitor, Observation, Peer, PeerRecord};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib};
-use crate::clock::{Mono, effective_options, wall_s};
+use crate::clock::{Mono, effective_options, input_at, wall_s};
 use crate::coordinator;
 use crate::degradation::{self, Degradation};
 use crate::node;
+use crate::policy::facts;
 use crate::presence::{self, Progress};
 use crate::raft::{Level, Member, MemberRole, Raft};
 use crate::terms::{NodeId, Term};
+use crate::xml::Element;
 
 /// Interval between two reports, and between two steps of the monitor.
 const STEP_INTERVAL: Duration = Duration::from_millis(500);
@@ -173,11 +175,9 @@ impl Driver {
         let id = member.id;
         let report = self.presence.progress().of_peer(id);
         let state = coordinator::state_of(cib, id).filter(|_| member.role.runs_resources());
-        let options = effective_options(cib);
         let record = state.map(|state| PeerRecord {
             is_online: NodeState::read(state).is_active(),
-            is_recoverable: !options.boolean("maintenance-mode")
-                && (options.fencing_enabled() || state.get("lets-go") != Some("false")),
+            is_recoverable: is_recoverable(cib, state),
             cause: Degradation::read(state),
             is_second_opinion: degradation::recorded_by(state) != Some(self.raft.node()),
         });
@@ -230,5 +230,56 @@ impl Driver {
         if let Err(e) = self.raft.step_down(Some(id)).await {
             tracing::warn!(error = %e, "failed to hand over leadership: {e}");
         }
+    }
+}
+
+/// Whether a node is unreachable, and its resources would be recovered if it were lost.
+fn is_recoverable(cib: &Cib, state: &Element) -> bool {
+    // Reading the facts is too costly to do for healthy nodes.
+    if Degradation::read(state) != Some(Degradation::Unreachable) {
+        return false;
+    }
+    let facts = facts::read(cib.root(), &input_at(wall_s()));
+    let mut nodes = facts.nodes.iter();
+    let is_in_maintenance = facts.options.maintenance_mode
+        || nodes.any(|it| it.maintenance && state.id() == Some(&*it.id));
+    !is_in_maintenance && (facts.options.fencing_enabled || state.get("lets-go") != Some("false"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::xml::Limits;
+
+    /// Judges the unreachable node 1. `flag` is set to true in the named place.
+    fn is_recoverable_with(place: &str, flag: &str) -> bool {
+        let pair = |here: &str| match here == place {
+            true => format!(r#"<nvpair id="flag" name="{flag}" value="true"/>"#),
+            false => String::new(),
+        };
+        let [cluster, node, other, transient] = ["cluster", "node", "other", "transient"].map(pair);
+        let text = format!(
+            r#"<cib validate-with="pacemaker-4.0"><configuration>
+            <crm_config><cluster_property_set id="o">{cluster}</cluster_property_set></crm_config>
+            <nodes>
+            <node id="1" uname="a"><instance_attributes id="a">{node}</instance_attributes></node>
+            <node id="2" uname="b"><instance_attributes id="b">{other}</instance_attributes></node>
+            </nodes><resources/><constraints/></configuration><status>
+            <node_state id="1" uname="a" in_ccm="true" crmd="online" join="member"
+                degraded="unreachable"><transient_attributes id="1">
+            <instance_attributes id="t">{transient}</instance_attributes>
+            </transient_attributes></node_state></status></cib>"#
+        );
+        let cib = Cib::parse(text, &Limits::default()).expect("valid XML");
+        let state = coordinator::state_of(&cib, NodeId(1)).expect("the node has a state");
+        is_recoverable(&cib, state)
+    }
+
+    #[test]
+    fn unreachable_node_in_maintenance_is_not_given_up() {
+        assert!(is_recoverable_with("other", "maintenance"));
+        assert!(!is_recoverable_with("cluster", "maintenance-mode"));
+        assert!(!is_recoverable_with("node", "maintenance"));
+        assert!(!is_recoverable_with("transient", "maintenance"));
     }
 }

@@ -49,7 +49,7 @@ pub(super) struct Peer {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PeerRecord {
     pub(super) is_online: bool,
-    /// Whether its resources would be recovered if it were lost.
+    /// For an unreachable node: whether its resources would be recovered if it were lost.
     pub(super) is_recoverable: bool,
     pub(super) cause: Option<Degradation>,
     /// Whether another leader has found the cause.
