@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use super::machine::{CoordinatorMachine, Settings};
 use super::types::{CoordinatorStatus, Effect, Event};
 use crate::cib::Cib;
-use crate::clock::{Mono, wall_s};
+use crate::clock::{Mono, utc_offset_s, wall_s};
 use crate::counts;
 use crate::graph::Graph;
 
@@ -96,7 +96,9 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
                 () = sleep_until_deadline(wake) => Event::Tick,
             };
             stepped_at = Mono::now();
-            machine.step(stepped_at, wall_s(), event, &mut effects);
+            let now_s = wall_s();
+            machine.utc_offset_s = utc_offset_s(now_s);
+            machine.step(stepped_at, now_s, event, &mut effects);
             for effect in effects.drain(..) {
                 if let Effect::Walked { result, took_ms } = &effect {
                     counts::TRANSITIONS.add([result]);

@@ -14,7 +14,6 @@ use super::types::{
     NodeLevelAction, PeerLiveness, Startup, WriteId,
 };
 use super::walk::{ConcurrencyLimits, GraphExecution};
-use crate::cib::config::options;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
@@ -129,6 +128,8 @@ pub struct CoordinatorMachine {
     /// If the policy engine still fails at or after this time, leadership is handed over.
     hand_over_after: Option<Mono>,
     now_s: i64,
+    /// Rules on cluster options use local time.
+    pub(super) utc_offset_s: i32,
 }
 
 #[derive(Debug)]
@@ -234,6 +235,7 @@ impl CoordinatorMachine {
             plan_failure: None,
             hand_over_after: None,
             now_s: 0,
+            utc_offset_s: 0,
         }
     }
 
@@ -469,7 +471,7 @@ impl CoordinatorMachine {
     fn has_transition_delay_elapsed(&mut self, now: Mono) -> bool {
         let is_leader = matches!(self.authority, CommandAuthority::Leader(_));
         let is_delayed = is_leader && self.pending_plan == Some(PlanReason::StateChanged);
-        let delay_ms = options::duration_ms(&self.cib, "transition-delay").filter(|_| is_delayed);
+        let delay_ms = (self.options().duration_ms("transition-delay")).filter(|_| is_delayed);
         let elapsed = delay_ms.is_none_or(|ms| {
             let until = *self.transition_delay_until.get_or_insert(now.plus(ms));
             until <= now
@@ -562,10 +564,10 @@ impl CoordinatorMachine {
             action.kind == ActionKind::Resource
                 && dispatch::executor_node(action).is_some_and(|it| unaddressable.contains(it))
         };
-        let State::Executing(t) = &mut self.state else {
+        let State::Executing(t) = &self.state else {
             return;
         };
-        let per_node = usize::try_from(options::integer(&self.cib, "node-action-limit"));
+        let per_node = usize::try_from(self.options().integer("node-action-limit"));
         let limits = ConcurrencyLimits {
             // Without quorum, exempt stops from the concurrency limits. The time allowed for
             // stopping after lease expiry (the stop budget) assumes that independent resources stop

@@ -607,7 +607,11 @@ impl CoordinatorMachine {
 
     /// Returns the cluster options in effect.
     pub(super) fn options(&self) -> EffectiveOptions {
-        EffectiveOptions::evaluate(&self.cib, &Input::at(self.now_s))
+        let input = Input {
+            utc_offset_s: self.utc_offset_s,
+            ..Input::at(self.now_s)
+        };
+        EffectiveOptions::evaluate(&self.cib, &input)
     }
 
     /// Returns the effective value of the first of these options that has one.

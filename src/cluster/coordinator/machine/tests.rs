@@ -406,6 +406,24 @@ fn transition_delay_batches_changes() {
 }
 
 #[test]
+fn rules_on_options_use_local_time() {
+    // The tests run at 22:13 UTC.
+    let is_delayed = |utc_offset_s: i32| {
+        let mut w = World::new(&[]);
+        let set = r#"<cluster_property_set id="late"><rule id="r">
+            <date_expression id="d" operation="date_spec"><date_spec id="s" hours="23"/>
+            </date_expression></rule><nvpair id="p" name="transition-delay" value="5s"/>
+            </cluster_property_set>"#;
+        let set = crate::xml::parse(set, &crate::xml::Limits::CIB).expect("well-formed");
+        w.write(&Command::create("crm_config", set));
+        w.machine.utc_offset_s = utc_offset_s;
+        w.lead();
+        w.plan_requests.is_empty()
+    };
+    assert_eq!([0, 3_600].map(is_delayed), [false, true]);
+}
+
+#[test]
 fn promote_waits_for_probes_of_other_instances() {
     let mut w = World::new(&[]);
     w.lead();
