@@ -37,6 +37,7 @@ mod network;
 mod new_member;
 mod offline;
 mod ownership;
+mod progress_checks;
 mod records;
 mod replica;
 mod runtime;

@@ -1,6 +1,6 @@
 //! Keeps a node informed while its disk is stalled or failing.
 //!
-//! openraft then stands still: the node neither votes nor acknowledges entries, and learns of no
+//! openraft then stalls: the node neither votes nor acknowledges entries, and learns of no
 //! commit and no new leader. But its agents and tools still read and write the CIB. The node
 //! therefore fetches committed entries from a peer and applies them to a copy of its state in
 //! memory, until the log has caught up. That changes no Raft state, and needs no disk.
@@ -13,7 +13,7 @@ use prost::Message as _;
 use tokio::time::{sleep, timeout};
 
 use super::codec::{self, RecordEncoding};
-use super::handle::{Inner, Raft};
+use super::handle::Inner;
 use super::network::{Message, Reply, decode, encode};
 use super::two_node::Phase;
 use super::type_config::Entry;
@@ -35,45 +35,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Time after which another peer is tried. It doubles, so that a slow link or a large snapshot
 /// gets through.
 const FETCH_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
-/// Size of a test message: more than a jumbo frame.
-const TEST_MESSAGE_BYTES: usize = 9_500;
-
-impl Raft {
-    /// Returns whether a large message gets to the peer and back.
-    pub(crate) async fn test_connection(&self, peer: NodeId) -> bool {
-        let request = Fetch {
-            from: None,
-            padding: vec![0; TEST_MESSAGE_BYTES],
-        };
-        self.inner.send_fetch(peer, &request).await.is_some()
-    }
-
-    /// Returns whether a write to the store completes in time.
-    pub(crate) async fn test_disk(&self, limit: Duration) -> bool {
-        let write = self.inner.store.write_wait(super::store::Write::Committed);
-        matches!(timeout(limit, write).await, Ok(Ok(())))
-    }
-
-    /// Returns the index of the last entry in this node's log.
-    pub(crate) fn last_log_index(&self) -> u64 {
-        self.inner.log.last().map_or(0, |id| id.index)
-    }
-
-    /// Returns when this node sent the last message that the peer has acknowledged.
-    pub(crate) fn last_ack(&self, peer: NodeId) -> Option<Mono> {
-        self.inner.acks.last_ack(peer)
-    }
-
-    /// Returns the error of the store's write that is being retried.
-    pub(crate) fn disk_failure(&self) -> Option<String> {
-        self.inner.store.health().failure()
-    }
-
-    /// Returns how long any write of the store has been pending without progress.
-    pub(crate) fn store_stalled_ms(&self) -> u64 {
-        self.inner.store.health().stalled_ms(Mono::now())
-    }
-}
 
 impl Inner {
     /// Fetches committed entries whenever the store is stalled. Ends when Raft stops.
@@ -154,7 +115,7 @@ impl Inner {
     }
 
     /// A peer of an earlier release sends an empty response.
-    async fn send_fetch(&self, peer: NodeId, request: &Fetch) -> Option<Fetched> {
+    pub(super) async fn send_fetch(&self, peer: NodeId, request: &Fetch) -> Option<Fetched> {
         let encoding = self.log.encoding();
         let message = encode(encoding, &Message::Barrier, &request.encode_to_vec());
         let response = self.transport.raft(peer, message).await.ok()?;

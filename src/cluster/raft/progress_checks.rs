@@ -1,0 +1,50 @@
+//! What the progress monitor asks about this node's disk, log and connections.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::handle::Raft;
+use crate::clock::Mono;
+use crate::progress_wire::Fetch;
+use crate::terms::NodeId;
+
+/// Size of a test message: more than a jumbo frame.
+const TEST_MESSAGE_BYTES: usize = 9_500;
+
+impl Raft {
+    /// Returns whether a large message gets to the peer and back.
+    pub(crate) async fn test_connection(&self, peer: NodeId) -> bool {
+        let request = Fetch {
+            from: None,
+            padding: vec![0; TEST_MESSAGE_BYTES],
+        };
+        self.inner.send_fetch(peer, &request).await.is_some()
+    }
+
+    /// Returns whether a write to the store completes in time.
+    pub(crate) async fn test_disk(&self, limit: Duration) -> bool {
+        let write = self.inner.store.write_wait(super::store::Write::Committed);
+        matches!(timeout(limit, write).await, Ok(Ok(())))
+    }
+
+    /// Returns the index of the last entry in this node's log.
+    pub(crate) fn last_log_index(&self) -> u64 {
+        self.inner.log.last().map_or(0, |id| id.index)
+    }
+
+    /// Returns when this node sent the last message that the peer has acknowledged.
+    pub(crate) fn last_ack(&self, peer: NodeId) -> Option<Mono> {
+        self.inner.acks.last_ack(peer)
+    }
+
+    /// Returns the error of the store's write that is being retried.
+    pub(crate) fn disk_failure(&self) -> Option<String> {
+        self.inner.store.health().failure()
+    }
+
+    /// Returns how long any write of the store has been pending without progress.
+    pub(crate) fn store_stalled_ms(&self) -> u64 {
+        self.inner.store.health().stalled_ms(Mono::now())
+    }
+}
