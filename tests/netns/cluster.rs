@@ -517,10 +517,7 @@ fn full_disk_degrades_a_node() {
             .names()
             .into_iter()
             .find(|name| *name != active && *name != leader);
-        let Some(victim) = victim else {
-            println!("no host is both inactive and a follower; nothing to test");
-            return;
-        };
+        let victim = victim.expect("one of three hosts is an inactive follower");
         // Replace the disk with a small one that has the same contents.
         let disk = stage.lab.disk(&victim).display().to_string();
         stage.cluster.signal_daemon(&victim, Signal::KILL).unwrap();
@@ -551,6 +548,14 @@ fn full_disk_degrades_a_node() {
         let status = stage.cluster.crm(&victim, &["status"]).unwrap();
         assert!(status.contains("No space left"), "{status}");
         assert_eq!(stage.active(), active, "the other hosts must be unaffected");
+        // The next daemon could not open the store, so a reload is refused.
+        stage.cluster.signal_daemon(&victim, Signal::USR2).unwrap();
+        let is_refused = || {
+            let log = std::fs::read_to_string(stage.lab.log(&victim, "daemon")).unwrap();
+            log.contains("refusing to reload")
+        };
+        let waited = stage.cluster.wait("the refusal", 30_000, is_refused);
+        waited.unwrap();
         // With free space again, the same daemon catches up.
         let free = format!("rm {disk}/filler; mount -o remount,size=200m {disk}");
         stage.cluster.run(&victim, &["sh", "-c", &free]).unwrap();
