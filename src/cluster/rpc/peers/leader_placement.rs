@@ -4,6 +4,9 @@
 //! the others hear it. The leader therefore hands over to a voter that reaches more nodes. A
 //! witness, which is often small and far away, also hands over to a regular voter that reaches as
 //! many. Each handover improves on the last, so leadership comes to rest.
+//!
+//! A leader that receives heartbeats from no majority suspects nobody, and no node can join it. It
+//! hands over too, if Raft's connections still work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +17,7 @@ use super::Peers;
 use crate::clock::Mono;
 use crate::degradation::Degradation;
 use crate::presence::{self, PeerState};
-use crate::raft::{Member, Raft};
+use crate::raft::{Level, Member, Raft};
 use crate::rpc::health_report::{DISK_HANGS_MS, HealthReportRequest};
 use crate::rpc::types::{PathState, PathStatus};
 use crate::terms::NodeId;
@@ -75,6 +78,15 @@ fn better_leader(
     best.map(|it| it.id)
 }
 
+/// Returns the voters from which the leader receives no heartbeats, if that leaves it no majority.
+fn isolated_from(
+    voters: &BTreeSet<NodeId>,
+    is_heard: impl Fn(NodeId) -> bool,
+) -> Option<BTreeSet<NodeId>> {
+    let unheard: BTreeSet<NodeId> = voters.iter().copied().filter(|id| !is_heard(*id)).collect();
+    (2 * unheard.len() >= voters.len()).then_some(unheard)
+}
+
 impl Peers {
     /// Hands over leadership whenever another voter is better placed. A witness does so only while
     /// `is_idle` holds, so that it interrupts no recovery.
@@ -86,9 +98,14 @@ impl Peers {
         is_idle: impl Fn() -> bool + Send,
     ) {
         let (mut pause_ms, mut attempted_at) = (0, Mono::now());
+        let mut listening_since = Mono::now();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let members = raft.local().members.clone();
+            if raft.local().level() < Level::OWNERSHIP {
+                // Below this level, nodes send no heartbeats to the voters.
+                listening_since = Mono::now();
+            }
             let is_leader = raft.leadership().borrow().mine;
             let Some(me) = members.get(&raft.node()).filter(|_| is_leader) else {
                 continue;
@@ -97,8 +114,15 @@ impl Peers {
             let is_unreachable = |(_, state, silent_ms): &&(NodeId, PeerState, u64)| {
                 matches!(state, PeerState::Suspect { .. }) && *silent_ms > UNREACHABLE_MS
             };
+            let voters: BTreeSet<NodeId> = raft.voters().into_iter().flatten().collect();
+            let unheard = isolated_from(&voters, |id| {
+                let heard_at = presence.progress().of_peer(id).map(|it| it.0);
+                let heard_at = heard_at.unwrap_or_default().max(listening_since);
+                id == me.id || Mono::now().since(heard_at) <= UNREACHABLE_MS
+            });
+            let unheard = unheard.unwrap_or_default();
             let unreachable = peers.iter().filter(is_unreachable).map(|it| it.0);
-            let unreachable: BTreeSet<NodeId> = unreachable.collect();
+            let unreachable: BTreeSet<NodeId> = unreachable.chain(unheard.clone()).collect();
             let is_settled = |state| matches!(state, PeerState::Alive { .. } | PeerState::Expired);
             let may_retire =
                 !me.role.runs_resources() && peers.iter().all(|it| is_settled(it.1)) && is_idle();
@@ -107,9 +131,10 @@ impl Peers {
                 continue;
             }
             let mut leader = Candidate::new(me, &self.path_statuses(), 0);
-            leader.reached.retain(|id| !unreachable.contains(id));
-            let voters: BTreeSet<NodeId> = raft.voters().into_iter().flatten().collect();
+            // If the leader misses a majority, the fault is probably its own.
+            (leader.reached).retain(|id| !unreachable.contains(id) || unheard.contains(id));
             let mut others = self.ask_voters(&leader, &voters, &members).await;
+            leader.reached.retain(|id| !unheard.contains(id));
             for voter in &mut others {
                 let cause = Degradation::of_node(&raft.local().cib, &voter.id.to_string());
                 voter.is_degraded |= cause.is_some();
@@ -190,6 +215,16 @@ mod tests {
         assert_eq!(successor(3, 0, &[(1, 2), (3, 2)], 1), None, "it is down");
         let only_by_5 = [(2, 1), (2, 3), (2, 4)];
         assert_eq!(successor(5, 0, &only_by_5, 1), None, "no majority hears it");
+    }
+
+    #[test]
+    fn leader_is_isolated_only_without_a_majority() {
+        let unheard = |size: u32, heard: u32| {
+            let voters = (1..=size).map(NodeId).collect();
+            isolated_from(&voters, |id| id.0 <= heard).map(|it| it.len())
+        };
+        assert_eq!([unheard(1, 1), unheard(3, 2), unheard(5, 3)], [None; 3]);
+        assert_eq!([unheard(3, 1), unheard(4, 2)], [Some(2); 2]);
     }
 
     #[test]
