@@ -44,7 +44,7 @@ async fn node_with_a_failing_disk_works_through_its_peers_and_recovers() {
             leader.0 % 3 + 1
         });
         let node = cluster.node(id);
-        node.barrier().await.expect("it has caught up");
+        let initial = node.barrier().await.expect("it has caught up").index;
         let mut changes = node.subscribe();
         set_failing(&node, true);
         for _ in 0..3 {
@@ -71,7 +71,8 @@ async fn node_with_a_failing_disk_works_through_its_peers_and_recovers() {
                 .expect("in time")
                 .expect("none missed")
                 .expect("Raft runs");
-            let pair = change.after.root().find_id("count");
+            // A state is published before its change, so the barrier may have overtaken that one.
+            let pair = (change.after.root().find_id("count")).filter(|_| change.index > initial);
             counts.extend(pair.and_then(|it| it.get("value")).map(str::to_owned));
         }
         assert_eq!(counts, ["1", "2", "3", "4"], "each change is seen once");
