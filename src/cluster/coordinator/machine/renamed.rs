@@ -4,10 +4,12 @@
 
 use super::*;
 use crate::coordinator::ownership::{self, LeaseExpiryAction, OwnershipEntry};
+use crate::op_digest;
 use crate::xml::Element;
 
 /// Returns the entries of an unresponsive node that the resource of this start may have replaced:
-/// those of deleted resources with an agent of the same name, if the resource itself is new.
+/// those of deleted resources, and of resources that were started with the same definition, if the
+/// resource itself is new. Agents of different names can manage the same service.
 pub(super) fn predecessors<'a>(
     cib: &'a Cib,
     node: NodeId,
@@ -23,13 +25,14 @@ pub(super) fn predecessors<'a>(
     }
     let node = node.to_string();
     let may_be_same = |owner: &OwnershipEntry<'_>| {
-        let agent = history(owner.base_resource()).and_then(|it| it.get("type"));
+        let history = history(owner.base_resource());
+        let agent = history.and_then(|it| it.get("type"));
         let on_loss = owner.commitment().map(|it| it.on_loss);
         let is_demoted = on_loss == Some(LeaseExpiryAction::Demote) && !owner.is_promoted();
-        agent.is_none_or(|it| it == &*rsc.kind)
-            && !is_demoted
+        !is_demoted
             && owner.base_resource() != rsc.id.base()
-            && !is_configured(cib, owner.base_resource())
+            && (!is_configured(cib, owner.base_resource(), agent)
+                || agent == Some(&*rsc.kind) && history.is_some_and(|it| has_parameters(it, start)))
     };
     let owners = ownership::owners(cib).filter(|it| it.node_id() == node);
     let mut found: Vec<OwnershipEntry<'a>> = owners.filter(may_be_same).collect();
@@ -53,10 +56,30 @@ fn has_run(cib: &Cib, id: &str) -> bool {
     ops.any(|op| op.get("operation") != Some("monitor"))
 }
 
-fn is_configured(cib: &Cib, id: &str) -> bool {
+/// Whether a resource has run with the parameters of this start. Without any, an OCF agent can
+/// tell its resources apart only by their ids.
+fn has_parameters(history: &Element, start: &Action) -> bool {
+    let Some(op) = start.op() else { return false };
+    let params = start
+        .attributes
+        .iter()
+        .chain(&start.params)
+        .map(|(name, value)| (&**name, &**value));
+    let digest = op_digest::of(&op, params);
+    let is_anonymous = digest == op_digest::of(&op, std::iter::empty());
+    !(is_anonymous && history.get("class") == Some("ocf"))
+        && history
+            .children()
+            .any(|it| it.get("op-digest") == Some(&digest))
+}
+
+/// Whether a resource with this id is configured, and still has this agent.
+fn is_configured(cib: &Cib, id: &str, agent: Option<&str>) -> bool {
     let mut all = (cib.section("resources").into_iter()).flat_map(Element::descendants);
     all.any(|it| match (it.tag(), it.id()) {
-        ("primitive", own) => own == Some(id),
+        ("primitive", own) => {
+            own == Some(id) && it.get("type").zip(agent).is_none_or(|(a, b)| a == b)
+        }
         ("bundle", Some(own)) => id.strip_prefix(own).is_some_and(|it| it.starts_with('-')),
         _ => false,
     })

@@ -71,9 +71,20 @@ fn a_start_waits_for_the_stop_budget_of_a_lost_node() {
 
 #[test]
 fn renamed_resource_waits_for_the_entry_of_its_former_id() {
+    let configure = |w: &mut World, agent: &str| {
+        let primitive = Element::new("primitive").with("id", "vip");
+        let primitive = primitive.with("class", "systemd").with("type", agent);
+        w.write(&Command::modify("resources", primitive).or_create());
+    };
     let record = |w: &mut World, node: &str, rsc: &str, agent: &str| {
+        let start = run(1, "start", 3, &[]).action;
+        let params = start.attributes.iter().map(|(k, v)| (&**k, &**v));
         let op = Element::new("lrm_rsc_op")
             .with("id", "op")
+            .with(
+                "op-digest",
+                crate::op_digest::of(&start.op().unwrap(), params),
+            )
             .with("operation", "start");
         let history = Element::new("lrm_resource")
             .with("id", rsc)
@@ -86,7 +97,9 @@ fn renamed_resource_waits_for_the_entry_of_its_former_id() {
     for (case, is_blocked) in [
         ("history erased", true),
         ("same agent", true),
-        ("other agent", false),
+        ("other agent", true),
+        ("id reused for another agent", true),
+        ("id reused with other parameters", true),
         ("still configured", false),
         ("probed on h2", false),
         ("has run", false),
@@ -95,10 +108,14 @@ fn renamed_resource_waits_for_the_entry_of_its_former_id() {
         match case {
             "same agent" => record(&mut w, "2", "vip", "IPaddr2"),
             "other agent" => record(&mut w, "2", "vip", "Dummy"),
-            "still configured" => {
-                let primitive = Element::new("primitive").with("id", "vip");
-                let primitive = primitive.with("class", "systemd").with("type", "vip");
-                w.write(&Command::modify("resources", primitive).or_create());
+            "still configured" => configure(&mut w, "vip"),
+            "id reused for another agent" => {
+                configure(&mut w, "vip");
+                record(&mut w, "2", "vip", "Dummy");
+            }
+            "id reused with other parameters" => {
+                configure(&mut w, "IPaddr2");
+                record(&mut w, "2", "vip", "IPaddr2");
             }
             "probed on h2" => record(&mut w, "2", "new", "IPaddr2"),
             "has run" => record(&mut w, "1", "new", "IPaddr2"),
