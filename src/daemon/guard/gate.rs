@@ -224,9 +224,11 @@ impl GateProgress {
                     .filter(|_| target.open_until <= now);
                 Some(Job::Install(silent.copied().collect()))
             }
-            Some(_) if !self.is_renewable() => {
+            // An address stays silent until the ownership record no longer relies on the gate.
+            Some(target) if !self.is_renewable() => {
                 self.is_ready = false;
-                (!self.covers_nothing()).then(|| Job::Cover(BTreeSet::new()))
+                (self.covered.as_ref() != Some(&target.relied_on))
+                    .then(|| Job::Cover(target.relied_on.clone()))
             }
             Some(target) => {
                 let addresses = || target.addresses.values().copied().collect();
@@ -416,6 +418,7 @@ mod tests {
     fn target() -> GateTarget {
         GateTarget {
             addresses: [("vip".into(), "192.0.2.1".parse().unwrap())].into(),
+            relied_on: BTreeSet::new(),
             is_complete: true,
             open_until: Mono(0),
         }
@@ -471,6 +474,21 @@ mod tests {
         };
         converge(&mut progress, true, &incomplete);
         assert!(!progress.is_ready);
+    }
+
+    #[test]
+    fn gate_without_renewals_releases_only_addresses_on_which_nobody_relies() {
+        let relied_on = GateTarget {
+            relied_on: target().addresses.into_values().collect(),
+            ..target()
+        };
+        let mut progress = GateProgress::default();
+        converge(&mut progress, true, &relied_on);
+        progress.timer_misses = MAX_TIMER_MISSES;
+        assert_eq!(converge(&mut progress, true, &relied_on), []);
+        assert!(!progress.is_ready);
+        let released = converge(&mut progress, true, &target());
+        assert_eq!(released, [Job::Cover(BTreeSet::new())]);
     }
 
     #[test]

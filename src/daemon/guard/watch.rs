@@ -89,6 +89,8 @@ struct GateLapse {
 pub(crate) struct GateTarget {
     /// The independent addresses that may be running.
     pub(crate) addresses: BTreeMap<RscId, IpAddr>,
+    /// Those of them that other nodes take over without waiting for their removal.
+    pub(crate) relied_on: BTreeSet<IpAddr>,
     /// False if there are others that the gate cannot cover.
     pub(crate) is_complete: bool,
     /// When they must stop answering.
@@ -310,6 +312,9 @@ impl GuardState {
         self.plans_short_lease().then(|| GateTarget {
             addresses: all()
                 .filter_map(|(id, it)| Some((id.clone(), it.ip?)))
+                .collect(),
+            relied_on: (all().filter(|(_, it)| it.commitment.is_gated))
+                .filter_map(|(_, it)| it.ip)
                 .collect(),
             is_complete: all().all(|(_, it)| it.ip.is_some()),
             open_until: lease_ms.map_or(Mono(u64::MAX), |ms| self.short_lease_start().plus(ms)),
