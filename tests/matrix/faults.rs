@@ -109,6 +109,7 @@ pub(crate) fn all() -> Vec<Fault> {
         ("memory", &["full"], Degrades),
         ("descriptors", &["full"], Degrades),
         ("daemon", &["restarted"], Harmless),
+        ("daemon", &["error"], Degrades),
         ("daemon", &["hung"], Isolates),
         ("guard", &["restarted"], Harmless),
         ("guard", &["hung"], Isolates),
