@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -389,10 +390,16 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         "the reload handler",
         super::reload::exit_on_signal(executor.clone(), Some((raft.clone(), reload_requests))),
     );
-    let backlog = &super::deliver::BACKLOG;
+    let is_shutting_down = Arc::<AtomicBool>::default();
     supervisor.spawn(
         "the progress monitor",
-        crate::progress::run(raft.clone(), presence.clone(), timing.presence, backlog),
+        crate::progress::run(
+            raft.clone(),
+            presence.clone(),
+            timing.presence,
+            &super::deliver::BACKLOG,
+            Arc::clone(&is_shutting_down),
+        ),
     );
     supervisor.spawn(
         "housekeeping",
@@ -426,6 +433,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         // Resources keep running until the next daemon takes over, or the guard stops them.
         anyhow::bail!("{why}");
     }
+    is_shutting_down.store(true, Ordering::Relaxed);
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     let mut outcome = stop::ShutdownOutcome::Clean;
     let role = raft.local().members.get(&me).map_or(role, |m| m.role);

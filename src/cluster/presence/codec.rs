@@ -53,7 +53,7 @@ impl LeaseRequest {
         match self {
             Self::Renewal(renewal) => Event::Renewal(renewal),
             Self::Heartbeat(heartbeat, progress) => {
-                progress::record(heartbeat.node, progress);
+                progress::record(heartbeat.node, heartbeat.life, progress);
                 Event::Question(heartbeat)
             }
         }

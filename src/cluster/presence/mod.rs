@@ -26,7 +26,7 @@ mod types;
 pub use driver::{Handle, OVERLAP_MS, Settings, Tls, spawn};
 pub use lease_store::VoterRecordStore;
 pub use machine::{Machine, QUORUM_LEASE_LEVEL};
-pub(crate) use progress::Progress;
+pub(crate) use progress::{Progress, Report};
 pub use quorum_lease::{LONGEST_LEASE_MS, VoterConfigId, VoterRecord};
 pub use timing::Timing;
 pub use types::{

@@ -18,11 +18,21 @@ thread_local! {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ProgressBoard(Arc<Mutex<Reports>>);
 
+/// A peer's latest heartbeat.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Report {
+    pub(crate) progress: Progress,
+    pub(crate) heard_at: Mono,
+    incarnation: u64,
+    /// When the first heartbeat of this incarnation arrived.
+    pub(crate) first_heard_at: Mono,
+}
+
 #[derive(Debug, Default)]
 struct Reports {
     /// `None` until the first report.
     own: Option<Progress>,
-    peers: BTreeMap<NodeId, (Mono, Progress)>,
+    peers: BTreeMap<NodeId, Report>,
     excluded: BTreeSet<NodeId>,
 }
 
@@ -36,8 +46,8 @@ impl ProgressBoard {
         self.reports().own = Some(progress);
     }
 
-    /// Returns a peer's latest report, and when it arrived.
-    pub(crate) fn of_peer(&self, id: NodeId) -> Option<(Mono, Progress)> {
+    /// Returns a peer's latest report.
+    pub(crate) fn of_peer(&self, id: NodeId) -> Option<Report> {
         self.reports().peers.get(&id).copied()
     }
 
@@ -65,10 +75,18 @@ impl ProgressBoard {
 }
 
 /// Records a report from an authenticated peer.
-pub(super) fn record(from: NodeId, progress: Progress) {
+pub(super) fn record(from: NodeId, incarnation: u64, progress: Progress) {
     BOARD.with(|board| {
         if let Some(board) = board.get() {
-            board.reports().peers.insert(from, (Mono::now(), progress));
+            let (now, peers) = (Mono::now(), &mut board.reports().peers);
+            let same = peers.get(&from).filter(|it| it.incarnation == incarnation);
+            let report = Report {
+                progress,
+                heard_at: now,
+                incarnation,
+                first_heard_at: same.map_or(now, |it| it.first_heard_at),
+            };
+            peers.insert(from, report);
         }
     });
 }

@@ -1,13 +1,15 @@
 //! Reports this node's progress and, on the leader, drives the [`Monitor`].
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
 use super::backlog::Backlog;
 use super::monitor::{Effect, Monitor, Observation, Peer, PeerRecord};
+use super::two_node::{self, PairObservation};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib};
 use crate::clock::{Mono, effective_options, input_at, wall_s};
@@ -22,8 +24,13 @@ use crate::xml::Element;
 
 /// Interval between two reports, and between two steps of the monitor.
 const STEP_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval between two verdicts in two-node mode. It is shorter than any loss timeout.
+const VERDICT_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between two tests of a working connection to the leader.
 const TEST_INTERVAL: Duration = Duration::from_secs(5);
+/// Two-node mode: a disk counts as stalled after this long. While the peer's is, this node tests
+/// its own at this interval.
+const STALLED_DISK_MS: u64 = 5_000;
 /// Time after which a test has failed.
 const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A peer's report is ignored after this long without a heartbeat.
@@ -52,15 +59,22 @@ pub async fn run(
     presence: presence::Handle,
     timing: presence::Timing,
     backlog: &'static Backlog,
+    is_shutting_down: Arc<AtomicBool>,
 ) {
     let driver = Driver {
         raft,
         presence,
         timing,
         backlog,
+        is_shutting_down,
         unreached_since: Mutex::new(Some(Mono::now())),
     };
-    tokio::join!(driver.report(), driver.test_leader(), driver.lead());
+    tokio::join!(
+        driver.report(),
+        driver.test_leader(),
+        driver.lead(),
+        driver.judge_peer()
+    );
 }
 
 struct Driver {
@@ -68,22 +82,60 @@ struct Driver {
     presence: presence::Handle,
     timing: presence::Timing,
     backlog: &'static Backlog,
+    is_shutting_down: Arc<AtomicBool>,
     /// `None` if the last test of the connection to the leader has succeeded.
     unreached_since: Mutex<Option<Mono>>,
 }
 
 impl Driver {
+    fn own_progress(&self) -> Progress {
+        let now = Mono::now();
+        let unreached_since = *self.unreached_since.lock().expect("no panic while held");
+        Progress {
+            disk_failed: self.raft.disk_failure().is_some(),
+            disk_stalled_ms: self.raft.store_stalled_ms(),
+            unwritten_ms: self.backlog.oldest_ms(None, now),
+            unreached_ms: unreached_since.map(|at| now.since(at)),
+        }
+    }
+
     async fn report(&self) {
         loop {
-            let now = Mono::now();
-            let unreached_since = *self.unreached_since.lock().expect("no panic while held");
-            self.presence.progress().set_own(Progress {
-                disk_failed: self.raft.disk_failure().is_some(),
-                disk_stalled_ms: self.raft.store_stalled_ms(),
-                unwritten_ms: self.backlog.oldest_ms(None, now),
-                unreached_ms: unreached_since.map(|at| now.since(at)),
-            });
+            self.presence.progress().set_own(self.own_progress());
             sleep(STEP_INTERVAL).await;
+        }
+    }
+
+    /// Two-node mode: tells Raft what the peer's heartbeats show.
+    async fn judge_peer(&self) {
+        let (mut disk_stalled_at, mut tested_at) = (Mono(0), Mono(0));
+        loop {
+            let Some((peer, responded_at, loss_timeout_ms)) = self.raft.peer_contact() else {
+                sleep(STEP_INTERVAL).await;
+                continue;
+            };
+            let (now, own) = (Mono::now(), self.own_progress());
+            let report = self.presence.progress().of_peer(peer).unwrap_or_default();
+            if own.disk_stalled_ms > STALLED_DISK_MS {
+                disk_stalled_at = now;
+            } else if report.progress.disk_stalled_ms > STALLED_DISK_MS
+                && now.since(tested_at) > STALLED_DISK_MS
+            {
+                // An idle disk shows no stall. The write stays queued after its timeout.
+                tested_at = now;
+                self.raft.test_disk(Duration::ZERO).await;
+            }
+            let verdict = two_node::judge(&PairObservation {
+                loss_timeout_ms,
+                own,
+                disk_works_for_ms: now.since(disk_stalled_at),
+                is_shutting_down: self.is_shutting_down.load(Ordering::Relaxed),
+                peer: report,
+                responded_at,
+                supported_at: self.presence.snapshot().heard,
+            });
+            self.raft.set_peer_verdict(verdict);
+            sleep(VERDICT_INTERVAL).await;
         }
     }
 
@@ -186,7 +238,8 @@ impl Driver {
             votes: member.role.votes(),
             may_lead: member.role == MemberRole::Voter,
             record,
-            progress: (report.filter(|(at, _)| now.since(*at) < REPORT_LIFETIME_MS)).map(|it| it.1),
+            progress: (report.filter(|it| now.since(it.heard_at) < REPORT_LIFETIME_MS))
+                .map(|it| it.progress),
             unacknowledged_ms: self.raft.last_ack(id).map_or(u64::MAX, |at| now.since(at)),
             undelivered_ms: self.backlog.oldest_ms(Some(id), now),
         }

@@ -6,12 +6,13 @@
 //! Outputs: the record of degraded nodes (`degradation`), leadership transfers, and the nodes that
 //! the failure detector must treat as lost.
 //!
-//! Side effects: none in `monitor`; `driver` writes through Raft and tests the connection to the
-//! leader.
+//! Side effects: none in `monitor` and `two_node`; `driver` writes through Raft and tests the
+//! connection to the leader.
 
 mod backlog;
 mod driver;
 mod monitor;
+mod two_node;
 
 pub use backlog::{Backlog, BacklogEntry};
 pub use driver::{check_disk, disk_failure, run};

@@ -19,7 +19,7 @@ use crate::presence::Progress;
 use crate::terms::NodeId;
 
 /// The shortest progress timeout. It covers a new TLS connection with round trips of 2 s.
-const MIN_TIMEOUT_MS: u64 = 10_000;
+pub(super) const MIN_TIMEOUT_MS: u64 = 10_000;
 /// The timeout grows by this multiple of the slowest recent commit, so that a cluster that is slow
 /// as a whole has no degraded node.
 const COMMITS_PER_TIMEOUT: u64 = 3;

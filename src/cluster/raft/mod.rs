@@ -72,6 +72,7 @@ pub use ownership::EXECUTOR_CLIENTS;
 pub use state::State;
 pub use store::{Identity, Store};
 pub use two_node::Phase as TwoNodePhase;
+pub(crate) use two_node_driver::PeerVerdict;
 pub use two_node_driver::{PeerLoss, TwoNodeRequest};
 pub use types::{
     AuthorityRecord, Change, ClientWrite, ClusterChange, Credential, Error, KeyChange, Leadership,

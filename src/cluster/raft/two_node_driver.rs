@@ -62,6 +62,16 @@ pub struct PeerLoss {
     pub by: String,
 }
 
+/// What the peer's heartbeats show. It affects only when the peer is fenced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PeerVerdict {
+    Unknown,
+    /// The peer was alive at this time, and no recovery waited for it.
+    AliveAt(Mono),
+    /// A recovery waits for the peer's disk, so the peer is fenced although it responds.
+    BlocksRecovery,
+}
+
 /// The two-node state machine and its shared state.
 pub(super) struct TwoNode {
     protocol: Mutex<TwoNodeState>,
@@ -98,6 +108,9 @@ struct TwoNodeState {
     answered: u64,
     /// When the next poll is due, if the latest one is still unanswered.
     next_poll: Option<Mono>,
+    /// The latest time of a [`PeerVerdict::AliveAt`].
+    alive_at: Mono,
+    blocks_recovery: bool,
 }
 
 impl TwoNode {
@@ -132,6 +145,8 @@ impl TwoNode {
             sent: 0,
             answered: 0,
             next_poll: None,
+            alive_at: Mono(0),
+            blocks_recovery: false,
         };
         let two_node = Self {
             protocol: Mutex::new(protocol),
@@ -244,11 +259,30 @@ impl Raft {
     /// responding again without having restarted. The caller should cancel the request if that is
     /// still possible, and then report the request to [`Self::peer_fenced`] as failed.
     pub fn withdrawable_fencing(&self) -> Option<u64> {
-        self.inner
-            .two_node
-            .lock_state()
-            .machine
-            .withdrawable_request()
+        let protocol = self.inner.two_node.lock_state();
+        (protocol.machine.withdrawable_request()).filter(|_| !protocol.blocks_recovery)
+    }
+
+    /// Returns the peer, when it last responded, and how long it may be unresponsive in
+    /// milliseconds. Returns `None` outside two-node mode.
+    pub(crate) fn peer_contact(&self) -> Option<(NodeId, Mono, u64)> {
+        let two_node = &self.inner.two_node;
+        let protocol = two_node.lock_state();
+        let peer = (protocol.peer).filter(|_| protocol.machine.phase() != Phase::Off)?;
+        let responded_at = Mono(two_node.last_response.load(Ordering::Relaxed));
+        Some((peer, responded_at, self.inner.peer_timeout_ms()))
+    }
+
+    /// Reports what the peer's heartbeats show.
+    pub(crate) fn set_peer_verdict(&self, verdict: PeerVerdict) {
+        let mut protocol = self.inner.two_node.lock_state();
+        if let PeerVerdict::AliveAt(at) = verdict {
+            protocol.alive_at = at;
+        }
+        let blocks = verdict == PeerVerdict::BlocksRecovery;
+        if !std::mem::replace(&mut protocol.blocks_recovery, blocks) && blocks {
+            tracing::warn!("the peer counts as lost: a recovery waits for its disk");
+        }
     }
 
     /// Returns the peer, and how often this node has heard from another of its incarnations.
@@ -592,9 +626,13 @@ impl Inner {
             self.two_node
                 .last_response
                 .fetch_max(last_contact.0, Ordering::Relaxed);
+            protocol.alive_at = protocol.alive_at.plus(stalled_ms).min(now);
         }
-        if now.since(last_contact) < self.peer_timeout_ms() {
+        let is_recent = |at: Mono| now.since(at) < self.peer_timeout_ms();
+        if is_recent(last_contact) {
             protocol.peer_was_leader = metrics.current_leader == Some(peer);
+        }
+        if is_recent(last_contact.max(protocol.alive_at)) && !protocol.blocks_recovery {
             if protocol.machine.phase() == Phase::Together {
                 protocol.failed = None;
             }

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
+/// The status mentions a peer that has been unresponsive for this long.
+const REPORTED_SILENCE_MS: u64 = 5_000;
+
 /// Term and index of a log entry. When two membership entries are compared, the one with the
 /// greater position is newer.
 #[derive(
@@ -209,6 +212,10 @@ impl TwoNodeStatus {
                 )
             }
             Phase::Together => match &self.failure {
+                None if self.silent_ms > REPORTED_SILENCE_MS => format!(
+                    "{peer} does not respond on TCP port 5405: check the firewall and the MTU. \
+                     It is fenced if its heartbeats end too, or if a recovery waits for it"
+                ),
                 None => {
                     format!(
                         "{peer} and this node both vote; either continues alone after fencing the \

@@ -116,7 +116,7 @@ impl Peers {
             };
             let voters: BTreeSet<NodeId> = raft.voters().into_iter().flatten().collect();
             let unheard = isolated_from(&voters, |id| {
-                let heard_at = presence.progress().of_peer(id).map(|it| it.0);
+                let heard_at = presence.progress().of_peer(id).map(|it| it.heard_at);
                 let heard_at = heard_at.unwrap_or_default().max(listening_since);
                 id == me.id || Mono::now().since(heard_at) <= UNREACHABLE_MS
             });
