@@ -169,7 +169,18 @@ pub(crate) async fn run_with_grace(
     let started = Instant::now();
     let program = spec.program.clone();
     let is_launched = launcher::wrap(&mut spec);
-    let mut child = match spawn_with_retry(&spec).await {
+    tokio::pin!(stop);
+    let spawned = tokio::select! {
+        biased;
+        spawned = spawn_with_retry(spec.timeout.unwrap_or_default(), || spawn(&spec)) => spawned,
+        () = &mut stop => {
+            return ProcessOutput {
+                how: ProcessExit::Stopped,
+                ..exec_failure(&spec, &io::ErrorKind::Interrupted.into())
+            };
+        }
+    };
+    let mut child = match spawned {
         Ok(child) => child,
         Err(error) => return exec_failure(&spec, &error),
     };
@@ -193,7 +204,7 @@ pub(crate) async fn run_with_grace(
         .timeout
         .unwrap_or(Duration::from_secs(60 * 60 * 24 * 365));
     let deadline = tokio::time::sleep_until(started + limit);
-    tokio::pin!(deadline, stop);
+    tokio::pin!(deadline);
     let mut timed_out = None;
     let exit = loop {
         tokio::select! {
@@ -246,21 +257,30 @@ pub(crate) fn split_quoted(text: &str) -> Option<Vec<String>> {
     quote.is_none().then_some(words)
 }
 
-/// Spawns the program, retrying on ETXTBSY. That error is transient: the file is being written, or
-/// a forked process briefly holds a copy of the writer's file descriptor.
-async fn spawn_with_retry(spec: &ProcessSpec) -> io::Result<Child> {
-    let mut tries = 0;
+/// Repeats a spawn that fails for a transient reason, which says nothing about the program:
+///
+/// - ETXTBSY: the file is being written, or a forked process briefly holds a copy of the writer's
+///   file descriptor.
+/// - The host has run out of descriptors, memory or PIDs. That is retried for `limit`.
+async fn spawn_with_retry<T>(
+    limit: Duration,
+    mut spawn: impl FnMut() -> io::Result<T>,
+) -> io::Result<T> {
+    use rustix::io::Errno;
+    let (began, mut tries) = (Instant::now(), 0);
     loop {
-        match spawn(spec) {
-            Err(error)
-                if error.kind() == io::ErrorKind::ExecutableFileBusy
-                    && tries < MAX_ETXTBSY_RETRIES =>
+        let result = spawn();
+        let delay = match result.as_ref().err().and_then(Errno::from_io_error) {
+            Some(Errno::TXTBSY) if tries < MAX_ETXTBSY_RETRIES => Duration::from_millis(5),
+            Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::AGAIN)
+                if began.elapsed() < limit =>
             {
-                tries += 1;
-                tokio::time::sleep(Duration::from_millis(5)).await;
+                Duration::from_millis(100)
             }
-            result => return result,
-        }
+            _ => return result,
+        };
+        tries += 1;
+        tokio::time::sleep(delay).await;
     }
 }
 

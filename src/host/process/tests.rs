@@ -132,3 +132,16 @@ async fn terminating_signal_is_reported() {
     assert_eq!(output.how, ProcessExit::Signaled(15));
     assert_eq!(signal_text(15), "Terminated");
 }
+
+#[tokio::test(start_paused = true)]
+async fn spawn_waits_for_descriptors_until_its_time_limit() {
+    for (limit_s, is_spawned) in [(20, true), (2, false)] {
+        let available_at = Instant::now() + Duration::from_secs(10);
+        let spawn = || match Instant::now() < available_at {
+            true => Err(rustix::io::Errno::MFILE.into()),
+            false => Ok(()),
+        };
+        let spawned = spawn_with_retry(Duration::from_secs(limit_s), spawn).await;
+        assert_eq!(spawned.is_ok(), is_spawned);
+    }
+}
