@@ -212,7 +212,15 @@ impl UnitAction<'_> {
                 return Ok(error);
             }
             drop_in::write(self.agent_env, self.unit);
-            manager.reload().await?;
+            // systemd refuses to reload while `/run` is full, but still starts units.
+            match manager.reload().await {
+                Err(error) if !bus::is_transient(&error) => tracing::warn!(
+                    %error,
+                    "failed to reload systemd: {error}; it may restart or stop {} by itself",
+                    self.unit
+                ),
+                result => result?,
+            }
             drop_in::start_target(manager).await?;
         }
         let outcome = self.run_job(manager, unit, "start").await?;

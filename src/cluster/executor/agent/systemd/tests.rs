@@ -71,6 +71,7 @@ struct World {
     jobs: Arc<Mutex<BTreeSet<String>>>,
     /// How many of the next queries of a state fail as they do while systemd re-executes itself.
     outages: Arc<Mutex<u32>>,
+    refuses_reloads: Arc<Mutex<bool>>,
 }
 
 impl World {
@@ -202,6 +203,9 @@ impl FakeManager {
         #[zbus(signal_emitter)] emitter: SignalEmitter<'_>,
     ) -> zbus::fdo::Result<()> {
         self.0.record_request("reload".to_owned());
+        if *self.0.refuses_reloads.lock().unwrap() {
+            return Err(zbus::fdo::Error::NotSupported("/run is full".into()));
+        }
         let blocked_job = self.0.blocked_job.lock().unwrap().take();
         if let Some((unit, state)) = blocked_job {
             self.0.jobs.lock().unwrap().remove(&unit);
@@ -386,6 +390,18 @@ async fn only_the_drop_in_of_an_earlier_release_waits_for_the_daemon() {
     let file = fixture.dir.path().join("web.service.d/50-pacemaker.conf");
     std::fs::write(file, "[Unit]\nBefore=systole.service\n").unwrap();
     assert_eq!(fixture.run("web", "stop").await.1, 0);
+}
+
+#[tokio::test]
+async fn unit_starts_although_systemd_refuses_to_reload() {
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    *fixture.world.refuses_reloads.lock().unwrap() = true;
+    let call = invocation("web", "start");
+    let outcome = run(&fixture.agent_env, &call, std::future::pending()).await;
+    assert_eq!(outcome.rc, OcfExit::OK, "{outcome:?}");
+    assert_eq!(fixture.world.state("web.service").unwrap(), "active");
 }
 
 #[tokio::test]
