@@ -26,6 +26,8 @@ const FENCING_RETRY_DELAY_MS: u64 = 5_000;
 /// How long the peer may be unresponsive before it is fenced. This initial value applies until
 /// [`Raft::set_loss_timeout`] is called.
 const INITIAL_LOSS_TIMEOUT_MS: u64 = 5_000;
+/// A node fences nobody while its disk has been stalled for this long.
+const STALLED_DISK_MS: u64 = 5_000;
 /// A peer is made a voter again only if it responded within this time.
 const RECENT_RESPONSE_MS: u64 = 1_000;
 
@@ -636,6 +638,11 @@ impl Inner {
             if protocol.machine.phase() == Phase::Together {
                 protocol.failed = None;
             }
+            return;
+        }
+        // Without its disk this node could not continue alone, but the peer may.
+        let health = self.store.health();
+        if health.failure().is_some() || health.stalled_ms(now) > STALLED_DISK_MS {
             return;
         }
         let retry_at = protocol

@@ -346,3 +346,19 @@ async fn peer_that_restarts_during_its_fencing_gets_a_new_timeout() {
     let silent_ms = survivor.two_node().expect("the mode is on").silent_ms;
     assert!(silent_ms <= crate::clock::Mono::now().since(restarted_at));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_fences_its_peer_only_while_its_own_disk_works() {
+    let cluster = two_node_cluster().await;
+    let node = cluster.node(ONE);
+    let fails = &node.inner.store.faults().fails;
+    fails.store(true, Ordering::SeqCst);
+    assert!(!node.test_disk(Duration::from_millis(500)).await);
+    node.set_loss_timeout(Duration::ZERO);
+    cluster.kill(TWO).await;
+    let is_silent = || node.two_node().is_some_and(|it| it.silent_ms > 2_000);
+    cluster.wait_until("the peer is silent", is_silent).await;
+    assert_eq!(phase(&node), Some(Phase::Together));
+    fails.store(false, Ordering::SeqCst);
+    wait_for_fencing_request(&node).await;
+}
