@@ -11,12 +11,14 @@ mod source;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
@@ -32,6 +34,10 @@ pub(crate) const LATE_REPLY_TIMEOUT: Duration = Duration::from_millis(MAX_ROUND_
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(3 * MAX_ROUND_TRIP_MS);
 /// Delay between parallel connection attempts.
 const REDIAL_DELAY: Duration = Duration::from_millis(200);
+/// Delay before heartbeats also try the RPC port.
+const DETOUR_DELAY: Duration = Duration::from_millis(300);
+/// The first byte of a heartbeat connection to the RPC port. No TLS record begins with it.
+const HEARTBEAT_MARKER: u8 = 1;
 /// Maximum number of parallel connection attempts.
 const MAX_DIALS: usize = 6;
 
@@ -57,14 +63,14 @@ impl RoundTrip {
 /// Opens a TLS connection. The kernel drops it once data has been unacknowledged for
 /// `unacked_timeout` plus three of the link's round trips.
 pub(crate) async fn connect_tls(
-    address: SocketAddr,
+    dialing: impl Future<Output = io::Result<TcpStream>>,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
     unacked_timeout: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
     let connecting = async {
         let began = Instant::now();
-        let stream = dial(address).await?;
+        let stream = dialing.await?;
         let dialed = began.elapsed();
         configure_socket(
             &stream,
@@ -85,7 +91,7 @@ pub(crate) async fn connect_tls(
 /// Connects, starting further attempts while the first is pending. The kernel retransmits a lost
 /// SYN only after one second, which would prolong every network outage by that much. The first
 /// attempt is never given up, because the link may only be slow.
-async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+pub(crate) async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     let source = source_address(address).await;
     let mut attempts = Vec::new();
     loop {
@@ -103,6 +109,42 @@ async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     }
 }
 
+/// Connects to a node's lease port or, if a firewall blocks that, to its RPC port, which is one
+/// lower. The node then hands the connection to its lease thread.
+pub(crate) async fn dial_for_heartbeats(address: SocketAddr) -> io::Result<TcpStream> {
+    let began = Instant::now();
+    let rpc_address = SocketAddr::new(address.ip(), address.port().saturating_sub(1));
+    let mut direct = pin!(dial(address));
+    let mut detour = pin!(async {
+        let mut stream = dial(rpc_address).await?;
+        stream.write_all(&[HEARTBEAT_MARKER]).await?;
+        io::Result::Ok(stream)
+    });
+    let result = match timeout(DETOUR_DELAY, &mut direct).await {
+        Ok(result) => result,
+        Err(_) => tokio::select! {
+            biased;
+            result = &mut direct => result,
+            detoured = &mut detour => return match detoured {
+                Ok(stream) => Ok(stream),
+                Err(_) => direct.await,
+            },
+        },
+    };
+    match result {
+        // The daemon may only be restarting, so a silent RPC port must not delay the next attempt.
+        Err(error) => (timeout(began.elapsed() + REDIAL_DELAY, detour).await).unwrap_or(Err(error)),
+        connected => connected,
+    }
+}
+
+/// Whether a connection to the RPC port is for heartbeats. Consumes its marker if so.
+pub(crate) async fn take_heartbeat_marker(stream: &mut TcpStream) -> io::Result<bool> {
+    let mut first = [0];
+    let is_marked = stream.peek(&mut first).await? == 1 && first == [HEARTBEAT_MARKER];
+    Ok(is_marked && stream.read_u8().await? == HEARTBEAT_MARKER)
+}
+
 /// Disables Nagle's algorithm and sets the TCP user timeout.
 pub(crate) fn configure_socket(stream: &TcpStream, unacked_timeout: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
@@ -112,6 +154,28 @@ pub(crate) fn configure_socket(stream: &TcpStream, unacked_timeout: Duration) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn heartbeats_use_the_rpc_port_only_if_the_lease_port_is_closed() {
+        let (rpc, lease) = loop {
+            let rpc = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let next = ("127.0.0.1", rpc.local_addr().unwrap().port() + 1);
+            if let Ok(lease) = tokio::net::TcpListener::bind(next).await {
+                break (rpc, lease);
+            }
+        };
+        let address = lease.local_addr().unwrap();
+        let direct = dial_for_heartbeats(address).await.unwrap();
+        assert_eq!(direct.peer_addr().unwrap(), address);
+
+        drop(lease);
+        let mut detoured = dial_for_heartbeats(address).await.unwrap();
+        detoured.write_all(b"x").await.unwrap();
+        let (mut accepted, _) = rpc.accept().await.unwrap();
+        assert!(take_heartbeat_marker(&mut accepted).await.unwrap());
+        assert!(!take_heartbeat_marker(&mut accepted).await.unwrap());
+        assert_eq!(accepted.read_u8().await.unwrap(), b'x');
+    }
 
     #[test]
     fn only_repeated_delays_raise_the_round_trip() {

@@ -69,6 +69,10 @@ pub(super) struct Service {
 
 #[async_trait::async_trait]
 impl PeerService for Service {
+    fn adopt_heartbeats(&self, stream: std::net::TcpStream) {
+        self.presence.adopt(stream);
+    }
+
     async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerResponse {
         match request {
             PeerRequest::Execute {

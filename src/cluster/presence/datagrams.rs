@@ -3,9 +3,9 @@
 //! heartbeat is unanswered, the next one is sent as a datagram as well as over TCP. Where UDP is
 //! blocked, heartbeats still work over TCP alone.
 //!
-//! The keys are exported from a TLS connection between the same two nodes, and remain valid for a
-//! while after that connection closes. A datagram is the session id, a counter, and the message
-//! sealed with ChaCha20-Poly1305.
+//! The keys are exported from a TLS connection between the same two nodes, and remain valid after
+//! that connection closes, for as long as they are in use. A datagram is the session id, a counter,
+//! and the message sealed with ChaCha20-Poly1305.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,8 +23,8 @@ use super::driver::Tls;
 use super::types::Event;
 use crate::terms::NodeId;
 
-/// How long a session remains valid after its TLS connection closes. After a longer outage, a new
-/// connection brings a new session.
+/// How long an unused session remains valid after its TLS connection closes. After a longer outage,
+/// a new connection brings a new session.
 const SESSION_LINGER: Duration = Duration::from_secs(30);
 /// Maximum message size. Longer messages go over TCP only, so that no datagram is fragmented.
 const MAX_DATAGRAM_BYTES: usize = 1_200;
@@ -144,10 +144,14 @@ impl SessionGuard {
         Self(id)
     }
 
-    /// Ends the session after [`SESSION_LINGER`].
+    /// Ends the session once it has been unused for [`SESSION_LINGER`].
     pub(super) fn expire(self) {
         tokio::task::spawn_local(async move {
-            tokio::time::sleep(SESSION_LINGER).await;
+            let received = || SESSIONS.with_borrow(|all| Some(all.get(&self.0)?.cipher.received));
+            let mut before = None;
+            while std::mem::replace(&mut before, received()) != before {
+                tokio::time::sleep(SESSION_LINGER).await;
+            }
             SESSIONS.with_borrow_mut(|sessions| sessions.remove(&self.0));
         });
     }
@@ -218,17 +222,17 @@ impl Drop for ClientSession {
 }
 
 impl Client {
-    /// Starts a session between the same addresses as the connection that the secret is from.
+    /// Starts a session with a lease address, from the source of the secret's connection.
     pub(super) async fn connect(
         &self,
         secret: &SessionSecret,
-        (to, stream): (NodeId, &TcpStream),
+        (to, address, stream): (NodeId, SocketAddr, &TcpStream),
         events: mpsc::Sender<Event>,
     ) -> std::io::Result<()> {
         let mut source = stream.local_addr()?;
         source.set_port(0);
         let socket = Rc::new(UdpSocket::bind(source).await?);
-        socket.connect(stream.peer_addr()?).await?;
+        socket.connect(address).await?;
         let cipher = Rc::new(RefCell::new(Cipher::pair(secret).0));
         let (from, opener) = (Rc::clone(&socket), Rc::clone(&cipher));
         let reader = tokio::task::spawn_local(async move {
@@ -268,6 +272,20 @@ impl Client {
 mod tests {
     use super::*;
     use crate::presence::QuorumHeartbeat;
+
+    #[tokio::test(start_paused = true)]
+    async fn session_outlives_its_connection_while_datagrams_arrive() {
+        let scenario = async {
+            SessionGuard::new(&SessionSecret([1; 72]), NodeId(2), &[], 0).expire();
+            for _ in 0..10 {
+                tokio::time::sleep(SESSION_LINGER / 3).await;
+                SESSIONS.with_borrow_mut(|all| all.get_mut(&[1; 8]).unwrap().cipher.received += 1);
+            }
+            tokio::time::sleep(3 * SESSION_LINGER).await;
+            assert!(SESSIONS.with_borrow(BTreeMap::is_empty));
+        };
+        tokio::task::LocalSet::new().run_until(scenario).await;
+    }
 
     #[test]
     fn only_fresh_intact_datagram_from_peer_is_accepted() {

@@ -79,6 +79,7 @@ pub struct Handle {
     view: watch::Receiver<LeaseSnapshot>,
     on_renewal: Arc<OnceLock<RenewalCallback>>,
     progress: ProgressBoard,
+    adopted: mpsc::Sender<std::net::TcpStream>,
 }
 
 /// Called on the lease thread with each snapshot that extends the lease. It must not block.
@@ -101,6 +102,13 @@ impl Handle {
     #[doc(hidden)]
     pub fn on_renewal(&self, call: impl Fn(&LeaseSnapshot) + Send + Sync + 'static) {
         let _ = self.on_renewal.set(Box::new(call));
+    }
+
+    /// Serves a heartbeat connection that has arrived on the RPC port.
+    #[doc(hidden)]
+    pub fn adopt(&self, stream: std::net::TcpStream) {
+        // If the queue is full, the peer connects again.
+        let _ = self.adopted.try_send(stream);
     }
 
     /// Returns the progress reports that heartbeats carry.
@@ -137,7 +145,9 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
     let (events, events_in) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let (effects, effects_out) = mpsc::unbounded_channel();
     let (snapshot_out, view) = watch::channel(LeaseSnapshot::default());
+    let (adopted, adopted_in) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let handle = Handle {
+        adopted,
         events: events.clone(),
         addresses: Arc::default(),
         view,
@@ -176,6 +186,8 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
             local.block_on(&runtime, async move {
                 let listeners = LeaseListeners::new(settings.tls.clone(), events.clone(), opened);
                 tokio::task::spawn_local(listeners.maintain(settings.listen.clone()));
+                let adopting = links::adopt(adopted_in, settings.tls.clone(), events.clone());
+                tokio::task::spawn_local(adopting);
                 run(
                     settings,
                     events_in,

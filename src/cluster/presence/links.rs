@@ -147,13 +147,29 @@ async fn accept(listener: TcpListener, tls: Tls, events: mpsc::Sender<Event>) {
                 continue;
             }
         };
-        let (tls, events) = (tls.clone(), events.clone());
-        tokio::task::spawn_local(async move {
-            if let Err(e) = serve(stream, tls, events).await {
-                tracing::debug!(error = %e, "a lease connection was closed: {e}");
-            }
-        });
+        spawn_server(stream, tls.clone(), events.clone());
     }
+}
+
+/// Serves the connections that have arrived on the RPC port.
+pub(super) async fn adopt(
+    mut streams: mpsc::Receiver<std::net::TcpStream>,
+    tls: Tls,
+    events: mpsc::Sender<Event>,
+) {
+    while let Some(stream) = streams.recv().await {
+        if let Ok(stream) = TcpStream::from_std(stream) {
+            spawn_server(stream, tls.clone(), events.clone());
+        }
+    }
+}
+
+fn spawn_server(stream: TcpStream, tls: Tls, events: mpsc::Sender<Event>) {
+    tokio::task::spawn_local(async move {
+        if let Err(e) = serve(stream, tls, events).await {
+            tracing::debug!(error = %e, "a lease connection was closed: {e}");
+        }
+    });
 }
 
 async fn serve(
@@ -253,7 +269,8 @@ pub(super) fn spawn_link(
     tokio::task::spawn_local(async move {
         while let Some(mut request) = requests.recv().await {
             let (name, config) = (tls.server_name.clone(), (tls.client)());
-            let connecting = link::connect_tls(address, name, config, unacked_timeout);
+            let dialing = link::dial_for_heartbeats(address);
+            let connecting = link::connect_tls(dialing, name, config, unacked_timeout);
             let mut connecting = std::pin::pin!(connecting);
             let connected = loop {
                 tokio::select! {
@@ -278,7 +295,7 @@ pub(super) fn spawn_link(
             retransmit_without_backoff(stream.get_ref().0);
             if let Some(secret) = SessionSecret::export(stream.get_ref().1)
                 && let Err(e) = datagrams
-                    .connect(&secret, (to, stream.get_ref().0), events.clone())
+                    .connect(&secret, (to, address, stream.get_ref().0), events.clone())
                     .await
             {
                 tracing::debug!(

@@ -330,7 +330,12 @@ fn lazy_channel(
             let (name, config) = (tls_params.name.clone(), (tls_params.config)());
             ConnectAttempt {
                 began: Instant::now(),
-                task: tokio::spawn(link::connect_tls(address, name, config, loss_timeout)),
+                task: tokio::spawn(link::connect_tls(
+                    link::dial(address),
+                    name,
+                    config,
+                    loss_timeout,
+                )),
             }
         });
         async move {

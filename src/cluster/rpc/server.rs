@@ -83,6 +83,7 @@ pub async fn serve(
     let (streams, incoming) = mpsc::channel(MAX_CONCURRENT_HANDSHAKES);
     let mut listeners = PeerListeners {
         keys: keys.clone(),
+        service: Arc::clone(&service),
         preauth_slots: PreauthSlots::new(),
         streams,
         stopped: stopped.clone(),
@@ -136,6 +137,7 @@ pub async fn serve(
 /// This node's listening sockets.
 struct PeerListeners {
     keys: Keyring,
+    service: Arc<dyn PeerService>,
     preauth_slots: PreauthSlots,
     streams: mpsc::Sender<std::io::Result<Connection>>,
     stopped: watch::Receiver<bool>,
@@ -167,9 +169,17 @@ impl PeerListeners {
                         tracing::info!("now listening for peers on {address}");
                     }
                     let (keys, preauth_slots) = (self.keys.clone(), self.preauth_slots.clone());
+                    let service = Arc::clone(&self.service);
                     let task = tokio::spawn(accept(
                         listener,
-                        move |stream| accept_handshake(stream, keys.clone(), preauth_slots.clone()),
+                        move |stream| {
+                            accept_handshake(
+                                stream,
+                                keys.clone(),
+                                preauth_slots.clone(),
+                                Arc::clone(&service),
+                            )
+                        },
                         self.streams.clone(),
                         self.stopped.clone(),
                     ));
@@ -210,13 +220,14 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
 }
 
 /// Accepts connections until stopped, and forwards those that `handshake` admits.
-pub(super) async fn accept<Handshake>(
+pub(super) async fn accept<Handshake, Admitted>(
     listener: TcpListener,
     handshake: impl Fn(TcpStream) -> Handshake,
     streams: mpsc::Sender<std::io::Result<Connection>>,
     mut stop: watch::Receiver<bool>,
 ) where
-    Handshake: Future<Output = std::io::Result<Connection>> + Send + 'static,
+    Handshake: Future<Output = std::io::Result<Admitted>> + Send + 'static,
+    Admitted: Into<Option<Connection>> + Send + 'static,
 {
     let mut handshakes: VecDeque<AbortHandle> = VecDeque::new();
     loop {
@@ -242,9 +253,11 @@ pub(super) async fn accept<Handshake>(
         let (pending, streams) = (handshake(stream), streams.clone());
         let pending = tokio::spawn(async move {
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, pending).await {
-                Ok(Ok(connection)) => {
-                    // Sending fails only when the daemon is stopping.
-                    let _ = streams.send(Ok(connection)).await;
+                Ok(Ok(admitted)) => {
+                    if let Some(connection) = admitted.into() {
+                        // Sending fails only when the daemon is stopping.
+                        let _ = streams.send(Ok(connection)).await;
+                    }
                 }
                 Ok(Err(e)) => {
                     let error = tls::explain_handshake_error(&e);
@@ -264,11 +277,17 @@ pub(super) async fn accept<Handshake>(
     }
 }
 
+/// Returns `None` for a heartbeat connection, which the lease thread takes over.
 async fn accept_handshake(
-    stream: TcpStream,
+    mut stream: TcpStream,
     keys: Keyring,
     preauth_slots: PreauthSlots,
-) -> std::io::Result<Connection> {
+    service: Arc<dyn PeerService>,
+) -> std::io::Result<Option<Connection>> {
+    if crate::link::take_heartbeat_marker(&mut stream).await? {
+        service.adopt_heartbeats(stream.into_std()?);
+        return Ok(None);
+    }
     path::configure_socket(&stream)?;
     let stream = TlsAcceptor::from(keys.server(false)).accept(stream).await?;
     let (_, session) = stream.get_ref();
@@ -283,11 +302,11 @@ async fn accept_handshake(
         Some(_) => None,
         None => Some(preauth_slots.acquire().await?),
     };
-    Ok(Connection {
+    Ok(Some(Connection {
         stream,
         member,
         preauth,
-    })
+    }))
 }
 
 /// A connection that has completed its handshake.

@@ -413,6 +413,10 @@ pub struct Caller {
 pub trait PeerService: Send + Sync + 'static {
     /// Handles a request from the node that the connection's certificate identifies.
     async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerResponse;
+
+    /// Takes a heartbeat connection before its TLS handshake.
+    #[doc(hidden)]
+    fn adopt_heartbeats(&self, _stream: std::net::TcpStream) {}
 }
 
 /// The daemon's interface for tools. `grant` is the result of [`super::authorise`]: with
