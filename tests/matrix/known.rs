@@ -7,8 +7,8 @@ use crate::cell::Cell;
 /// An entry of the file.
 pub(crate) struct KnownFault {
     cells: Regex,
-    /// The name of the property that is violated.
-    pub(crate) property: String,
+    /// The names of the properties that may be violated.
+    pub(crate) properties: Vec<String>,
     pub(crate) reason: String,
 }
 
@@ -23,7 +23,7 @@ fn all() -> Vec<KnownFault> {
         };
         KnownFault {
             cells: Regex::new(cells).unwrap(),
-            property: property.to_owned(),
+            properties: property.split(',').map(str::to_owned).collect(),
             reason: reason.to_owned(),
         }
     };

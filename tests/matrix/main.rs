@@ -212,7 +212,10 @@ impl Matrix {
         let new_before = tally.new_faults.len();
         for violation in text.lines().filter_map(|it| it.strip_prefix(VIOLATION)) {
             let (property, _) = violation.split_once(':').unwrap();
-            match known.iter().find(|it| it.property == property) {
+            match known
+                .iter()
+                .find(|it| it.properties.iter().any(|it| it == property))
+            {
                 Some(it) => {
                     (tally.known_faults).push(format!("{cell}: {violation}. {}", it.reason))
                 }
