@@ -67,6 +67,9 @@ pub(super) struct Service {
     pub(super) timing: crate::presence::Timing,
 }
 
+/// After this long without a leader, queries no longer wait for one.
+const LEADER_WAIT_MS: u64 = 10_000;
+
 #[async_trait::async_trait]
 impl PeerService for Service {
     fn adopt_heartbeats(&self, stream: std::net::TcpStream) {
@@ -236,7 +239,8 @@ impl Service {
         grant: AccessGrant,
         request: AdminRequest,
     ) -> Result<AdminResponse, Failure> {
-        if self.is_isolated() || self.is_undecided() {
+        let is_leaderless = crate::progress::leaderless_ms(&self.presence) > LEADER_WAIT_MS;
+        if self.is_isolated() || self.is_undecided() || is_leaderless {
             match &request {
                 // The cluster is unreachable, so serve queries from the local view.
                 AdminRequest::Query { command, .. } => return self.query(&caller, command),

@@ -37,6 +37,18 @@ pub struct ClusterProblem {
     pub look: String,
 }
 
+/// An election does not take this long.
+const LEADERLESS_LIMIT_MS: u64 = 10_000;
+
+fn quorum_problem(cluster: &ClusterStatus) -> Option<&'static str> {
+    if !cluster.quorate {
+        return Some("no quorum: too few voters are reachable");
+    }
+    (cluster.more["leaderless_ms"].as_u64() > Some(LEADERLESS_LIMIT_MS)).then_some(
+        "heartbeats pass, but no leader responds: this status may be outdated, and failures wait",
+    )
+}
+
 /// Returns all problems: cluster first, then nodes, then resources.
 pub fn find_problems(
     cib: &Cib,
@@ -44,12 +56,10 @@ pub fn find_problems(
     cluster: Option<&ClusterStatus>,
 ) -> Vec<ClusterProblem> {
     let mut found = Vec::new();
-    if let Some(cluster) = cluster
-        && !cluster.quorate
-    {
+    if let Some(why) = cluster.and_then(quorum_problem) {
         found.push(ClusterProblem {
             what: "cluster".into(),
-            why: "no quorum: too few voters are reachable".into(),
+            why: why.into(),
             is_sentence: false,
             look: "crm doctor".into(),
         });

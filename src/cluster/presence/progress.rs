@@ -57,7 +57,7 @@ impl ProgressBoard {
     }
 
     /// A starting daemon has not reached the leader yet.
-    pub(super) fn own(&self) -> Progress {
+    pub(crate) fn own(&self) -> Progress {
         self.reports().own.unwrap_or(Progress {
             unreached_ms: Some(0),
             ..Progress::default()

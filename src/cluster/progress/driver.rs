@@ -41,6 +41,11 @@ pub fn disk_failure(raft: &Raft) -> Option<String> {
     raft.disk_failure()
 }
 
+/// Returns for how long this node has had no contact with a leader, in milliseconds.
+pub fn leaderless_ms(presence: &presence::Handle) -> u64 {
+    presence.progress().own().unreached_ms.unwrap_or(0)
+}
+
 /// Checks that the store can be written, as a starting daemon requires.
 ///
 /// # Errors
@@ -145,10 +150,8 @@ impl Driver {
         loop {
             let (began, leader) = (Mono::now(), leadership.borrow().leader);
             let is_reached = match leader {
-                Some(leader) if leader == self.raft.node() => true,
-                Some(leader) => {
-                    timeout(TEST_TIMEOUT, self.raft.test_connection(leader)).await == Ok(true)
-                }
+                Some(leader) if leader == self.raft.node() => leadership.borrow().mine,
+                Some(leader) => self.reaches(leader).await,
                 None => false,
             };
             {
@@ -162,6 +165,10 @@ impl Driver {
             })
             .await;
         }
+    }
+
+    async fn reaches(&self, peer: NodeId) -> bool {
+        timeout(TEST_TIMEOUT, self.raft.test_connection(peer)).await == Ok(true)
     }
 
     async fn lead(&self) {
@@ -217,6 +224,11 @@ impl Driver {
                 match effect {
                     Effect::Record(id, cause) => self.record(term, id, &name(&id), cause).await,
                     Effect::HandOver(id) => self.hand_over(id, &name(&id)).await,
+                    Effect::HandOverIfReached(id) => {
+                        if self.reaches(id).await {
+                            self.hand_over(id, &name(&id)).await;
+                        }
+                    }
                 }
             }
             sleep(STEP_INTERVAL).await;

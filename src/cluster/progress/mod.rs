@@ -15,4 +15,4 @@ mod monitor;
 mod two_node;
 
 pub use backlog::{Backlog, BacklogEntry};
-pub use driver::{check_disk, disk_failure, run};
+pub use driver::{check_disk, disk_failure, leaderless_ms, run};

@@ -72,6 +72,8 @@ pub(super) enum Effect {
     Record(NodeId, Option<Degradation>),
     /// Transfer leadership to this node, because the fault may be the leader's.
     HandOver(NodeId),
+    /// The same, but only if this leader's own connection to the node works.
+    HandOverIfReached(NodeId),
 }
 
 /// The state of one term of leadership.
@@ -122,8 +124,19 @@ impl Monitor {
             let is_blocked = verdicts.iter().any(|(_, it)| it.blocks_recovery);
             let mut candidates = verdicts.iter().map(|(peer, _)| peer);
             let successor = candidates.find(|peer| peer.may_lead && !has_busy_disk(peer));
-            let successor = successor.filter(|_| is_blocked && may_hand_over);
-            return Vec::from_iter(successor.map(|peer| self.hand_over(now, peer.id)));
+            let Some(successor) = successor.filter(|_| may_hand_over) else {
+                return Vec::new();
+            };
+            if is_blocked {
+                return vec![self.hand_over(now, successor.id)];
+            }
+            // Only connections to this node may be blocked, so that no other node can write.
+            let is_one_way = verdicts.iter().all(|(peer, verdict)| {
+                verdict.cause == Some(Degradation::Unreachable)
+                    && peer.unacknowledged_ms < timeout_ms / 2
+            });
+            self.last_handover = is_one_way.then_some(now).or(self.last_handover);
+            return Vec::from_iter(is_one_way.then_some(Effect::HandOverIfReached(successor.id)));
         }
 
         let mut successor = healthy().map(|(peer, _)| peer).find(|it| it.may_lead);

@@ -100,6 +100,7 @@ impl Service {
             "leaving": self.shutdown_handle.wait_reason(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
             "disk_error": crate::progress::disk_failure(&self.raft),
+            "leaderless_ms": crate::progress::leaderless_ms(&self.presence),
             "disk_free_mib": crate::diagnostics::free_mib(self.executor.agent_environment()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
             "settings_problem": crate::settings::last_problem(),

@@ -8,6 +8,8 @@ struct World {
     input: Observation,
     now: Mono,
     handovers: Vec<NodeId>,
+    /// Whether the leader's own connections pass large messages.
+    reaches_peers: bool,
 }
 
 impl World {
@@ -34,6 +36,7 @@ impl World {
             input,
             now: Mono(1_000_000),
             handovers: Vec::new(),
+            reaches_peers: false,
         }
     }
 
@@ -54,6 +57,9 @@ impl World {
                 match effect {
                     Effect::Record(id, cause) => self.record(id).cause = cause,
                     Effect::HandOver(id) => self.handovers.push(id),
+                    Effect::HandOverIfReached(id) => {
+                        self.handovers.extend(self.reaches_peers.then_some(id))
+                    }
                 }
             }
         }
@@ -194,4 +200,17 @@ fn failed_disk_is_recorded_and_never_excluded() {
     assert!(!w.excludes() && w.handovers.is_empty());
     w.run(5, report(Progress::default()));
     assert_eq!(w.record(FAULTY).cause, None, "it has time to catch up");
+}
+
+#[test]
+fn leader_that_no_peer_reaches_hands_over_if_it_reaches_them() {
+    for reaches_peers in [true, false] {
+        let mut world = World::new(3);
+        world.reaches_peers = reaches_peers;
+        world.run(15, |peer, ms| {
+            peer.progress.as_mut().unwrap().unreached_ms = Some(ms)
+        });
+        assert_eq!(world.handovers.len(), usize::from(reaches_peers));
+        assert!(!world.excludes());
+    }
 }
