@@ -159,22 +159,25 @@ mod tests {
     async fn heartbeats_use_the_rpc_port_only_if_the_lease_port_is_closed() {
         let (rpc, lease) = loop {
             let rpc = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let next = ("127.0.0.1", rpc.local_addr().unwrap().port() + 1);
-            if let Ok(lease) = tokio::net::TcpListener::bind(next).await {
+            let next = SocketAddr::from(([127, 0, 0, 1], rpc.local_addr().unwrap().port() + 1));
+            // Refuses connections until it listens. A closed listener may live on in a fork.
+            let lease = tokio::net::TcpSocket::new_v4().unwrap();
+            if lease.bind(next).is_ok() {
                 break (rpc, lease);
             }
         };
         let address = lease.local_addr().unwrap();
-        let direct = dial_for_heartbeats(address).await.unwrap();
-        assert_eq!(direct.peer_addr().unwrap(), address);
-
-        drop(lease);
         let mut detoured = dial_for_heartbeats(address).await.unwrap();
+        assert_eq!(detoured.peer_addr().unwrap(), rpc.local_addr().unwrap());
         detoured.write_all(b"x").await.unwrap();
         let (mut accepted, _) = rpc.accept().await.unwrap();
         assert!(take_heartbeat_marker(&mut accepted).await.unwrap());
         assert!(!take_heartbeat_marker(&mut accepted).await.unwrap());
         assert_eq!(accepted.read_u8().await.unwrap(), b'x');
+
+        let _listener = lease.listen(1).unwrap();
+        let direct = dial_for_heartbeats(address).await.unwrap();
+        assert_eq!(direct.peer_addr().unwrap(), address);
     }
 
     #[test]
