@@ -219,6 +219,7 @@ impl Router {
                 }
                 Input::TwoNode(two_node_request) => {
                     self.report_peer_restarts().await;
+                    self.node.set_peer_overdue_ms(self.raft.peer_overdue_ms());
                     self.step(Event::Want(two_node_request)).await;
                 }
                 Input::Tick => self.tick().await,

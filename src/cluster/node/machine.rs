@@ -79,6 +79,8 @@ pub struct Machine {
     keeps_while_waiting: bool,
     /// The count of the last [`Event::PeerRestarts`].
     peer_restarts: u64,
+    /// See [`Self::set_peer_overdue_ms`].
+    peer_overdue_ms: u64,
     /// Two-node mode: the peer was being fenced at the last tick.
     is_fencing_peer: bool,
     /// Each node's watchdog reset time, as last sent to the fencer.
@@ -131,6 +133,7 @@ impl Machine {
             reported_peer_loss: None,
             keeps_while_waiting: false,
             peer_restarts: 0,
+            peer_overdue_ms: 0,
             is_fencing_peer: false,
             watchdogs: BTreeMap::new(),
             slots: BTreeMap::new(),

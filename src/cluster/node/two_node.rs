@@ -18,6 +18,8 @@ const RAFT_FENCING_CLIENT: &str = "two-node";
 /// The lead in milliseconds that wins a fence race. It must exceed the time that a real device
 /// takes to log in and cut the power.
 const HEAD_START_MS: u64 = 10_000;
+/// How much of its lead a node may lose by being late before it has missed its turn.
+const TURN_TOLERANCE_MS: u64 = 2_000;
 /// Default fencing timeout, in milliseconds.
 const DEFAULT_FENCING_TIMEOUT_MS: u64 = 60_000;
 
@@ -29,6 +31,8 @@ pub(crate) struct Race<'a> {
     pub(crate) peer_was_leader: bool,
     /// Whether its power device reports the peer as off, so that it cannot fence this node.
     pub(crate) peer_is_off: bool,
+    /// Time since the loss timeout ended. A stall or a failed attempt makes a node late.
+    pub(crate) late_ms: u64,
 }
 
 /// Builds the fencing request that the policy engine would schedule if the peer were lost,
@@ -118,8 +122,8 @@ pub(crate) fn owns_unmanaged_resource(cib: &Cib, node: NodeId) -> bool {
     commitments.any(|it| it.on_loss == LeaseExpiryAction::Keep)
 }
 
-/// Returns how long this node waits, beyond the configured delays, so that the peer wins a fence
-/// race. Both nodes compare the same two delays. // rules/cluster §16.4
+/// Returns how long this node waits, beyond the configured delays, so that a fence race has one
+/// winner. Both nodes compare the same two delays. // rules/cluster §16.4
 fn head_start_ms(cib: &Cib, input: &policy::Input, race: Race<'_>, priority_ms: u64) -> u64 {
     let delay = |by: &NodeName, target: &NodeName| {
         RaceDelay::against(target, &devices::fencer_config_event(cib, by, input, |_| 0))
@@ -138,13 +142,28 @@ fn head_start_ms(cib: &Cib, input: &policy::Input, race: Race<'_>, priority_ms: 
             }
         };
     let own_ms = own.total_ms.saturating_add(priority_ms);
-    match own_ms.checked_sub(peers.total_ms.saturating_add(peers_priority_ms)) {
-        Some(0) if race.peer_was_leader => HEAD_START_MS,
-        // An agent's `delay` names the winner, but may be too short to decide the race.
-        Some(lead_ms @ 1..) if own.agent_ms != peers.agent_ms => {
-            HEAD_START_MS.saturating_sub(lead_ms)
-        }
-        _ => 0,
+    let peers_ms = peers.total_ms.saturating_add(peers_priority_ms);
+    let (configured_lead_ms, is_slower) = (own_ms.abs_diff(peers_ms), own_ms > peers_ms);
+    // An agent's `delay` names the winner, but may be too short to decide the race.
+    let lead_ms = match configured_lead_ms == 0 || own.agent_ms != peers.agent_ms {
+        true => configured_lead_ms.max(HEAD_START_MS),
+        false => configured_lead_ms,
+    };
+    let addition_ms = match is_slower || configured_lead_ms == 0 && race.peer_was_leader {
+        true => lead_ms - configured_lead_ms,
+        false => 0,
+    };
+    addition_ms + wait_for_turn_ms(race.late_ms, lead_ms)
+}
+
+/// The two nodes take turns, each as long as the winner's lead. A node that is late for its turn
+/// waits for its next one, because the peer may be fencing it in between.
+fn wait_for_turn_ms(late_ms: u64, lead_ms: u64) -> u64 {
+    let turn_ms = lead_ms.max(HEAD_START_MS);
+    let round_ms = turn_ms.saturating_mul(2);
+    match late_ms % round_ms {
+        elapsed_ms if elapsed_ms <= turn_ms - HEAD_START_MS + TURN_TOLERANCE_MS => 0,
+        elapsed_ms => round_ms - elapsed_ms,
     }
 }
 

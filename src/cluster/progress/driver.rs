@@ -18,7 +18,7 @@ use crate::degradation::{self, Degradation};
 use crate::node;
 use crate::policy::facts;
 use crate::presence::{self, Progress};
-use crate::raft::{Level, Member, MemberRole, Raft};
+use crate::raft::{Level, Member, MemberRole, Raft, STALLED_DISK_MS};
 use crate::terms::{NodeId, Term};
 use crate::xml::Element;
 
@@ -28,9 +28,6 @@ const STEP_INTERVAL: Duration = Duration::from_millis(500);
 const VERDICT_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between two tests of a working connection to the leader.
 const TEST_INTERVAL: Duration = Duration::from_secs(5);
-/// Two-node mode: a disk counts as stalled after this long. While the peer's is, this node tests
-/// its own at this interval.
-const STALLED_DISK_MS: u64 = 5_000;
 /// Time after which a test has failed.
 const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A peer's report is ignored after this long without a heartbeat.

@@ -72,8 +72,8 @@ pub use ownership::EXECUTOR_CLIENTS;
 pub use state::State;
 pub use store::{Identity, Store};
 pub use two_node::Phase as TwoNodePhase;
-pub(crate) use two_node_driver::PeerVerdict;
 pub use two_node_driver::{PeerLoss, TwoNodeRequest};
+pub(crate) use two_node_driver::{PeerVerdict, STALLED_DISK_MS};
 pub use types::{
     AuthorityRecord, Change, ClientWrite, ClusterChange, Credential, Error, KeyChange, Leadership,
     Level, Member, MemberRole, Outcome, Timing, TokenRecord, Transport, TransportError, WriteBody,

@@ -1,5 +1,5 @@
-//! Driver for the `two_node` state machine: polls the peer, detects when it is unresponsive,
-//! persists proofs, and restarts openraft with this node as the sole voter.
+//! Driver for the `two_node` state machine: exchanges states with the peer, persists proofs, and
+//! restarts openraft with this node as the sole voter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,13 +21,14 @@ use super::types::{Error, Member, MemberRole, Transport, TransportError};
 use crate::clock::{self, Mono};
 use crate::terms::NodeId;
 
-/// Delay before retrying a failed fencing attempt.
-const FENCING_RETRY_DELAY_MS: u64 = 5_000;
+mod polling;
+
+use polling::PeerWatch;
+pub(crate) use polling::{PeerVerdict, STALLED_DISK_MS};
+
 /// How long the peer may be unresponsive before it is fenced. This initial value applies until
 /// [`Raft::set_loss_timeout`] is called.
 const INITIAL_LOSS_TIMEOUT_MS: u64 = 5_000;
-/// A node fences nobody while its disk has been stalled for this long.
-const STALLED_DISK_MS: u64 = 5_000;
 /// A peer is made a voter again only if it responded within this time.
 const RECENT_RESPONSE_MS: u64 = 1_000;
 
@@ -64,16 +65,6 @@ pub struct PeerLoss {
     pub by: String,
 }
 
-/// What the peer's heartbeats show. It affects only when the peer is fenced.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PeerVerdict {
-    Unknown,
-    /// The peer was alive at this time, and no recovery waited for it.
-    AliveAt(Mono),
-    /// A recovery waits for the peer's disk, so the peer is fenced although it responds.
-    BlocksRecovery,
-}
-
 /// The two-node state machine and its shared state.
 pub(super) struct TwoNode {
     protocol: Mutex<TwoNodeState>,
@@ -108,11 +99,7 @@ struct TwoNodeState {
     sent: u64,
     /// The number of the latest request that was answered. Responses to earlier ones are outdated.
     answered: u64,
-    /// When the next poll is due, if the latest one is still unanswered.
-    next_poll: Option<Mono>,
-    /// The latest time of a [`PeerVerdict::AliveAt`].
-    alive_at: Mono,
-    blocks_recovery: bool,
+    watch: PeerWatch,
 }
 
 impl TwoNode {
@@ -146,9 +133,7 @@ impl TwoNode {
             peer_restarts: 0,
             sent: 0,
             answered: 0,
-            next_poll: None,
-            alive_at: Mono(0),
-            blocks_recovery: false,
+            watch: PeerWatch::default(),
         };
         let two_node = Self {
             protocol: Mutex::new(protocol),
@@ -262,29 +247,7 @@ impl Raft {
     /// still possible, and then report the request to [`Self::peer_fenced`] as failed.
     pub fn withdrawable_fencing(&self) -> Option<u64> {
         let protocol = self.inner.two_node.lock_state();
-        (protocol.machine.withdrawable_request()).filter(|_| !protocol.blocks_recovery)
-    }
-
-    /// Returns the peer, when it last responded, and how long it may be unresponsive in
-    /// milliseconds. Returns `None` outside two-node mode.
-    pub(crate) fn peer_contact(&self) -> Option<(NodeId, Mono, u64)> {
-        let two_node = &self.inner.two_node;
-        let protocol = two_node.lock_state();
-        let peer = (protocol.peer).filter(|_| protocol.machine.phase() != Phase::Off)?;
-        let responded_at = Mono(two_node.last_response.load(Ordering::Relaxed));
-        Some((peer, responded_at, self.inner.peer_timeout_ms()))
-    }
-
-    /// Reports what the peer's heartbeats show.
-    pub(crate) fn set_peer_verdict(&self, verdict: PeerVerdict) {
-        let mut protocol = self.inner.two_node.lock_state();
-        if let PeerVerdict::AliveAt(at) = verdict {
-            protocol.alive_at = at;
-        }
-        let blocks = verdict == PeerVerdict::BlocksRecovery;
-        if !std::mem::replace(&mut protocol.blocks_recovery, blocks) && blocks {
-            tracing::warn!("the peer counts as lost: a recovery waits for its disk");
-        }
+        (protocol.machine.withdrawable_request()).filter(|_| !protocol.watch.blocks_recovery)
     }
 
     /// Returns the peer, and how often this node has heard from another of its incarnations.
@@ -423,18 +386,6 @@ pub(super) async fn run(inner: Arc<Inner>, mut effect_queue: mpsc::UnboundedRece
 }
 
 impl Inner {
-    /// Returns how long the peer may be unresponsive.
-    fn peer_timeout_ms(&self) -> u64 {
-        let configured = self.two_node.loss_timeout_ms.load(Ordering::Relaxed);
-        configured.max(self.min_peer_timeout_ms())
-    }
-
-    /// Returns the minimum peer timeout: a leader lease plus an election timeout. Raft's own timers
-    /// can make a healthy peer appear unresponsive for up to that long.
-    fn min_peer_timeout_ms(&self) -> u64 {
-        self.config.timing.lease_ms + self.config.timing.election_ms
-    }
-
     /// Derives this node's voting status from the log, and passes any change to the state machine.
     pub(super) fn update_voting_status(&self) {
         if self.instances.generation() % 2 == 1 {
@@ -596,62 +547,6 @@ impl Inner {
             self.record_peer_hello(&mut protocol, Event::Answered(hello), hello);
         }
         true
-    }
-
-    /// Polls the peer and checks the loss timeout.
-    fn poll_peer(self: &Arc<Self>, now: Mono, stalled_ms: u64) {
-        self.update_voting_status();
-        let mut protocol = self.two_node.lock_state();
-        let (Some(peer), false) = (protocol.peer, protocol.machine.phase() == Phase::Off) else {
-            return;
-        };
-        if protocol.next_poll.is_none_or(|at| at <= now) {
-            let next_poll = now.plus(self.config.timing.lease_ms);
-            protocol.next_poll = Some(next_poll);
-            let inner = Arc::clone(self);
-            tokio::spawn(async move {
-                // Ignore failures: the loss timeout is measured from the last response.
-                let _ = tokio::time::timeout(RESPONSE_TIMEOUT, inner.send_hello(peer)).await;
-                (inner.two_node.lock_state().next_poll).take_if(|at| *at == next_poll);
-            });
-        }
-        let metrics = self.metrics();
-        let last_contact = [
-            Some(Mono(self.two_node.last_response.load(Ordering::Relaxed))),
-            self.acks.last_ack(peer),
-            (metrics.current_leader == Some(peer))
-                .then(|| Mono(self.leader_contact_ms.load(Ordering::Relaxed))),
-        ];
-        let mut last_contact = last_contact.into_iter().flatten().max().unwrap_or_default();
-        if stalled_ms > 0 {
-            last_contact = last_contact.plus(stalled_ms).min(now);
-            self.two_node
-                .last_response
-                .fetch_max(last_contact.0, Ordering::Relaxed);
-            protocol.alive_at = protocol.alive_at.plus(stalled_ms).min(now);
-        }
-        let is_recent = |at: Mono| now.since(at) < self.peer_timeout_ms();
-        if is_recent(last_contact) {
-            protocol.peer_was_leader = metrics.current_leader == Some(peer);
-        }
-        if is_recent(last_contact.max(protocol.alive_at)) && !protocol.blocks_recovery {
-            if protocol.machine.phase() == Phase::Together {
-                protocol.failed = None;
-            }
-            return;
-        }
-        // Without its disk this node could not continue alone, but the peer may.
-        let health = self.store.health();
-        if health.failure().is_some() || health.stalled_ms(now) > STALLED_DISK_MS {
-            return;
-        }
-        let retry_at = protocol
-            .failed
-            .as_ref()
-            .map(|(at, _)| at.plus(FENCING_RETRY_DELAY_MS));
-        if retry_at.is_none_or(|until| now >= until) {
-            let _ = self.two_node.step(&mut protocol, Event::Silent);
-        }
     }
 
     async fn perform_effect(self: &Arc<Self>, effect: Effect) {

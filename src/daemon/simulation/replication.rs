@@ -177,6 +177,8 @@ impl World {
         {
             self.trace(format_args!("{} {request:?}", n + 1));
             self.report_peer_restarts(n);
+            let overdue_ms = self.with_raft(n, Raft::peer_overdue_ms).unwrap_or(0);
+            self.nodes[n].daemon.machine.set_peer_overdue_ms(overdue_ms);
             self.step_node(n, Event::Want(request));
         }
         for output in outputs {

@@ -19,6 +19,13 @@ impl Machine {
         self.keeps_while_waiting = true;
     }
 
+    /// Sets the time since the peer's loss timeout ended. Call this before each
+    /// [`super::Event::Want`].
+    #[doc(hidden)]
+    pub fn set_peer_overdue_ms(&mut self, ms: u64) {
+        self.peer_overdue_ms = ms;
+    }
+
     /// Whether local resources keep running because it is unknown which of two nodes is down.
     pub(super) fn keeps_running_in_two_node(&self, now: &Now) -> bool {
         now.presence.may_keep
@@ -49,6 +56,7 @@ impl Machine {
             peer: (peer, &member.name),
             peer_was_leader: led,
             peer_is_off: self.takeover.as_ref().is_some_and(|it| it.peer_is_off),
+            late_ms: self.peer_overdue_ms,
         };
         let request =
             match two_node::build_fence_request(&now.cib, &now.policy_input(), race, number) {

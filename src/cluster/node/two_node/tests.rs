@@ -39,6 +39,10 @@ fn cib_text(options: &str, devices: &[&str]) -> String {
 
 /// Returns the request of node `me`, while h1 was the leader.
 fn request_of(me: u8, text: &str) -> Result<fencer::Request, &'static str> {
+    late_request_of(me, text, 0)
+}
+
+fn late_request_of(me: u8, text: &str, late_ms: u64) -> Result<fencer::Request, &'static str> {
     let cib = Cib::parse(text, &Limits::default()).expect("valid XML");
     let peer = 3 - me;
     let names = [me, peer].map(|id| NodeName::from(format!("h{id}")));
@@ -47,6 +51,7 @@ fn request_of(me: u8, text: &str) -> Result<fencer::Request, &'static str> {
         peer: (NodeId(peer.into()), &names[1]),
         peer_was_leader: peer == 1,
         peer_is_off: false,
+        late_ms,
     };
     build_fence_request(&cib, &policy::Input::at(1_700_000_000), race, 7)
 }
@@ -76,6 +81,27 @@ fn configured_delays_choose_the_winner_and_the_leader_wins_a_tie() {
             _ => 0,
         });
         assert_eq!(added, expected, "{devices:?}");
+    }
+}
+
+#[test]
+fn nodes_never_fence_together_however_late_either_is() {
+    for delay_s in [0, 3, 10, 15, 20, 30] {
+        let against_h1 = format!("pcmk_host_list=h1 delay={delay_s}");
+        let text = cib_text("", &[&against_h1, "pcmk_host_list=h2"]);
+        let fences_at_s = |me, late_s: u64| {
+            let request = late_request_of(me, &text, late_s * 1000).expect("fenced");
+            let added_s = match request.delay {
+                fencer::PriorityDelay::Add(ms) => ms / 1000,
+                _ => 0,
+            };
+            late_s + added_s + if me == 2 { delay_s } else { 0 }
+        };
+        let [h1, h2] = [1, 2].map(|me| Vec::from_iter((0..70).map(|it| fences_at_s(me, it))));
+        assert_eq!(h1[2], 2, "a short delay costs no turn");
+        for (a, b) in h1.iter().flat_map(|a| h2.iter().map(move |b| (a, b))) {
+            assert!(a.abs_diff(*b) >= 8, "delay={delay_s}: {a} s and {b} s");
+        }
     }
 }
 
