@@ -1,7 +1,7 @@
 //! Restarts the daemon without stopping resources, to load a new binary or changed settings.
 //! `systemctl reload systole` and package upgrades trigger the restart with SIGUSR2.
 //!
-//! The restart is refused unless the new binary accepts the settings and the store can be written.
+//! The restart is refused unless the new binary accepts the settings and could rejoin the cluster.
 //! The daemon waits for start and stop operations in progress and transfers leadership. It then
 //! exits as if it had crashed; the next daemon is designed to recover from a crash.
 
@@ -12,6 +12,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::executor::driver::Handle;
+use crate::presence;
 use crate::raft::Raft;
 use crate::rpc::{self, Paths};
 use crate::settings;
@@ -27,6 +28,13 @@ const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 const LEASE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between checks whether invalid settings have been corrected.
 const REINSPECT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The components of a cluster member, which a remote node lacks.
+pub(super) struct Member {
+    pub(super) raft: Raft,
+    pub(super) presence: presence::Handle,
+    pub(super) router: mpsc::UnboundedSender<RouterRequest>,
+}
 
 /// Returns the path from which the next daemon starts. An upgrade may redirect a symlink, and after
 /// one the kernel no longer reports the path.
@@ -75,28 +83,26 @@ async fn await_safe_request(requests: &mut Signal, program: &Path, paths: &Paths
 }
 
 /// Waits for the signal, then exits. The service manager immediately starts a new daemon.
-pub(super) async fn exit_on_signal(
-    executor: Handle,
-    member: Option<(Raft, mpsc::UnboundedSender<RouterRequest>)>,
-) {
+pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
     let Ok(mut requests) = signal(SignalKind::user_defined2()) else {
         return;
     };
     let paths = settings::node_paths(&executor.agent_environment().own_agents);
-    let ((raft, router), program) = (member.unzip(), next_binary());
+    let program = next_binary();
     loop {
         await_safe_request(&mut requests, &program, &paths).await;
-        let Some(raft) = &raft else { break };
-        match crate::progress::check_disk(raft).await {
+        let Some(member) = &member else { break };
+        match crate::progress::check_restart(&member.raft, &member.presence).await {
             Ok(()) => break,
             Err(error) => tracing::error!(
                 %error,
-                "refusing to reload, because the next daemon could not start: {error}; repair \
-                 the disk and reload again"
+                "refusing to reload, because the next daemon could not rejoin: {error}; repair \
+                 that and reload again"
             ),
         }
     }
     tracing::info!("restarting the daemon; resources keep running");
+    let (raft, router) = member.map(|it| (it.raft, it.router)).unzip();
     if let Some(router) = router {
         let (allow, allowed) = oneshot::channel();
         let _ = router.send(RouterRequest::Reload(allow));

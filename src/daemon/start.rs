@@ -388,7 +388,14 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     );
     supervisor.spawn(
         "the reload handler",
-        super::reload::exit_on_signal(executor.clone(), Some((raft.clone(), reload_requests))),
+        super::reload::exit_on_signal(
+            executor.clone(),
+            Some(super::reload::Member {
+                raft: raft.clone(),
+                presence: presence.clone(),
+                router: reload_requests,
+            }),
+        ),
     );
     let is_shutting_down = Arc::<AtomicBool>::default();
     supervisor.spawn(

@@ -27,6 +27,7 @@ mod attribute_agents;
 mod automation;
 mod balance;
 mod balance_status;
+mod blocked_ports;
 mod bundles;
 mod certificates;
 mod cluster;
@@ -73,6 +74,7 @@ const SCENARIO: &str = "SYSTOLE_SCENARIO";
 fn scenarios() -> Vec<Scenario> {
     [
         vip::SCENARIOS,
+        blocked_ports::SCENARIOS,
         gate::SCENARIOS,
         many::SCENARIOS,
         drain::SCENARIOS,

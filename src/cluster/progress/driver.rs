@@ -29,9 +29,9 @@ const VERDICT_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between two tests of a working connection to the leader.
 const TEST_INTERVAL: Duration = Duration::from_secs(5);
 /// Time after which a test has failed.
-const TEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A peer's report is ignored after this long without a heartbeat.
-const REPORT_LIFETIME_MS: u64 = 3_000;
+pub(super) const REPORT_LIFETIME_MS: u64 = 3_000;
 
 /// Returns the error of the store's write that is being retried.
 pub fn disk_failure(raft: &Raft) -> Option<String> {
@@ -41,18 +41,6 @@ pub fn disk_failure(raft: &Raft) -> Option<String> {
 /// Returns for how long this node has had no contact with a leader, in milliseconds.
 pub fn leaderless_ms(presence: &presence::Handle) -> u64 {
     presence.progress().own().unreached_ms.unwrap_or(0)
-}
-
-/// Checks that the store can be written, as a starting daemon requires.
-///
-/// # Errors
-/// The disk's error, or that it is stalled.
-pub async fn check_disk(raft: &Raft) -> Result<(), String> {
-    if raft.disk_failure().is_none() && raft.test_disk(TEST_TIMEOUT).await {
-        return Ok(());
-    }
-    let stalled = || "the disk of the data directory is stalled".into();
-    Err(raft.disk_failure().unwrap_or_else(stalled))
 }
 
 /// Runs for as long as the daemon does.

@@ -12,7 +12,9 @@
 mod backlog;
 mod driver;
 mod monitor;
+mod restart;
 mod two_node;
 
 pub use backlog::{Backlog, BacklogEntry};
-pub use driver::{check_disk, disk_failure, leaderless_ms, run};
+pub use driver::{disk_failure, leaderless_ms, run};
+pub use restart::check_restart;

@@ -487,7 +487,7 @@ impl Raft {
     pub async fn receive(&self, from: NodeId, bytes: &[u8]) -> Vec<u8> {
         let (reply, encoding) = match decode::<Message>(bytes) {
             Ok((Message::Barrier, request @ [_, ..], encoding)) => {
-                return self.inner.serve_fetch(request, encoding);
+                return self.inner.serve_fetch(from, request, encoding).await;
             }
             Ok((message, raw, encoding)) => {
                 let size = bytes.len();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::handle::Raft;
+use super::handle::{Inner, Raft};
 use crate::clock::Mono;
 use crate::progress_wire::Fetch;
 use crate::terms::NodeId;
@@ -12,14 +12,27 @@ use crate::terms::NodeId;
 /// Size of a test message: more than a jumbo frame.
 const TEST_MESSAGE_BYTES: usize = 9_500;
 
-impl Raft {
-    /// Returns whether a large message gets to the peer and back.
-    pub(crate) async fn test_connection(&self, peer: NodeId) -> bool {
+impl Inner {
+    /// With `call_back`, the peer's connection to this node must pass the same test.
+    pub(super) async fn test_connection(&self, peer: NodeId, call_back: bool) -> bool {
         let request = Fetch {
             from: None,
             padding: vec![0; TEST_MESSAGE_BYTES],
+            call_back,
         };
-        self.inner.send_fetch(peer, &request).await.is_some()
+        (self.send_fetch(peer, &request).await).is_some_and(|it| !it.call_back_failed)
+    }
+}
+
+impl Raft {
+    /// Returns whether a large message gets to the peer and back.
+    pub(crate) async fn test_connection(&self, peer: NodeId) -> bool {
+        self.inner.test_connection(peer, false).await
+    }
+
+    /// Like [`Self::test_connection`], but also over the connection that the peer opens.
+    pub(crate) async fn test_both_connections(&self, peer: NodeId) -> bool {
+        self.inner.test_connection(peer, true).await
     }
 
     /// Returns whether a write to the store completes in time.

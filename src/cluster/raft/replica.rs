@@ -127,7 +127,7 @@ impl Inner {
     async fn fetch_committed(&self, peer: NodeId) -> Option<NodeId> {
         let request = Fetch {
             from: Some(self.state.borrow().index),
-            padding: Vec::new(),
+            ..Fetch::default()
         };
         let fetched = self.send_fetch(peer, &request).await?;
         let leader = fetched.leader.map(NodeId).filter(|id| *id != self.me);
@@ -152,8 +152,14 @@ impl Inner {
     }
 
     /// Responds to a [`Fetch`].
-    pub(super) fn serve_fetch(&self, request: &[u8], encoding: RecordEncoding) -> Vec<u8> {
+    pub(super) async fn serve_fetch(
+        &self,
+        peer: NodeId,
+        request: &[u8],
+        encoding: RecordEncoding,
+    ) -> Vec<u8> {
         let request = Fetch::decode(request).unwrap_or_default();
+        let call_back_failed = request.call_back && !self.test_connection(peer, false).await;
         let leadership = *self.leadership.borrow();
         let leader = (leadership.leader).filter(|id| *id != self.me || leadership.mine);
         let mut fetched = Fetched {
@@ -161,6 +167,7 @@ impl Inner {
             // Two stalled nodes must not confirm a dead leader to each other.
             leader: (leader.filter(|_| !self.is_store_stalled(STALL_MS))).map(|id| id.0),
             padding: request.padding,
+            call_back_failed,
             ..Fetched::default()
         };
         let applied = self.machine.applied_index();

@@ -1,0 +1,66 @@
+//! Whether a restarted daemon could rejoin. It monitors nothing until its probes are recorded, so a
+//! node that keeps its services while degraded would be lost after a restart.
+
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::driver::{REPORT_LIFETIME_MS, TEST_TIMEOUT};
+use crate::clock::Mono;
+use crate::presence;
+use crate::raft::{Raft, STALLED_DISK_MS};
+
+/// Interval between two tests of a connection, which may be in the middle of reconnecting.
+const RETEST_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Checks that the next daemon could open the store and record its probes.
+///
+/// # Errors
+/// What would prevent that.
+pub async fn check_restart(raft: &Raft, presence: &presence::Handle) -> Result<(), String> {
+    if raft.disk_failure().is_some() || !raft.test_disk(TEST_TIMEOUT).await {
+        let stalled = || "the disk of the data directory is stalled".into();
+        return Err(raft.disk_failure().unwrap_or_else(stalled));
+    }
+    let state = raft.local();
+    let voters = || state.members.values().filter(|it| it.role.votes());
+    let own_vote = voters().filter(|it| it.id == raft.node()).count();
+    let mut missing_votes = voters().count() / 2 + 1 - own_vote;
+    let heard = voters().filter(|it| it.id != raft.node()).filter_map(|it| {
+        let report = presence.progress().of_peer(it.id)?;
+        (Mono::now().since(report.heard_at) < REPORT_LIFETIME_MS).then_some((it, report.progress))
+    });
+    let heard: Vec<_> = heard.collect();
+    // No majority is left that could give this node up.
+    if heard.len() < missing_votes {
+        return Ok(());
+    }
+    let mut tests = JoinSet::new();
+    for (member, progress) in heard {
+        let (raft, id, name) = (raft.clone(), member.id, member.name.clone());
+        tests.spawn(async move {
+            if progress.disk_failed || progress.disk_stalled_ms > STALLED_DISK_MS {
+                return Err(format!("{name} cannot write to its disk"));
+            }
+            let passes = async {
+                while !raft.test_both_connections(id).await {
+                    sleep(RETEST_INTERVAL).await;
+                }
+            };
+            timeout(TEST_TIMEOUT, passes).await.map_err(|_| {
+                format!("requests to or from {name} do not get through (firewall or MTU)")
+            })
+        });
+    }
+    let mut problems = Vec::new();
+    while missing_votes > 0 {
+        match tests.join_next().await {
+            Some(Ok(Ok(()))) => missing_votes -= 1,
+            Some(Ok(Err(problem))) => problems.push(problem),
+            Some(Err(error)) => problems.push(error.to_string()),
+            None => return Err(problems.join("; ")),
+        }
+    }
+    Ok(())
+}

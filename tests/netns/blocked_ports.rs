@@ -1,0 +1,73 @@
+//! Nodes whose heartbeats pass while their RPC port is blocked.
+
+use rustix::process::Signal;
+
+use crate::balance::shell;
+use crate::cluster::{Stage, on_stage_of};
+
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "blocked_ports::reload_is_refused_until_requests_pass_both_ways",
+        reload_is_refused_until_requests_pass_both_ways,
+    ),
+    (
+        "blocked_ports::status_reports_that_no_leader_responds",
+        status_reports_that_no_leader_responds,
+    ),
+];
+
+fn with_firewall(play: impl FnOnce(&Stage<'_>)) {
+    if !std::path::Path::new("/usr/sbin/nft").exists() {
+        return crate::skip("nft is not installed");
+    }
+    on_stage_of(3, false, |stage| {
+        stage.cluster.await_level(60_000).unwrap();
+        play(stage);
+    });
+}
+
+fn block_rpc(stage: &Stage<'_>, host: &str, hook: &str) {
+    let rules = format!(
+        "nft add table inet blocked; \
+         nft 'add chain inet blocked {hook} {{ type filter hook {hook} priority 0; }}'; \
+         nft add rule inet blocked {hook} tcp dport 5405 drop"
+    );
+    shell(stage.lab, host, &rules);
+}
+
+fn await_log(stage: &Stage<'_>, host: &str, text: &str) {
+    let log = || std::fs::read_to_string(stage.lab.log(host, "daemon")).unwrap_or_default();
+    let is_logged = || log().contains(text);
+    stage.cluster.wait(text, 60_000, is_logged).unwrap();
+}
+
+fn reload_is_refused_until_requests_pass_both_ways() {
+    with_firewall(|stage| {
+        let active = stage.active();
+        block_rpc(stage, &active, "input");
+        stage.cluster.signal_daemon(&active, Signal::USR2).unwrap();
+        await_log(stage, &active, "could not rejoin: requests to or from");
+        stage.cluster.check_daemons().unwrap();
+        assert_eq!(stage.active(), active);
+        shell(stage.lab, &active, "nft delete table inet blocked");
+        stage.cluster.signal_daemon(&active, Signal::USR2).unwrap();
+        await_log(stage, &active, "restarting the daemon");
+    });
+}
+
+fn status_reports_that_no_leader_responds() {
+    with_firewall(|stage| {
+        let (hosts, active) = (stage.lab.names(), stage.active());
+        for host in &hosts {
+            block_rpc(stage, host, "input");
+        }
+        let status = || stage.cluster.crm(&active, &["status"]);
+        let is_reported = || status().is_ok_and(|it| it.contains("no leader responds"));
+        stage
+            .cluster
+            .wait("the report", 90_000, is_reported)
+            .unwrap();
+        assert_eq!(stage.active(), active);
+        assert!(hosts.iter().all(|host| stage.lab.is_on(host)));
+    });
+}
