@@ -335,7 +335,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         coordinator,
         executor: executor.clone(),
         fencer,
-        attributes,
+        attributes: attributes.clone(),
         alerts: alerts.clone(),
         remote_connections,
         alerted_members: None,
@@ -403,6 +403,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         crate::progress::run(
             raft.clone(),
             presence.clone(),
+            attributes.clone(),
             timing.presence,
             &super::deliver::BACKLOG,
             Arc::clone(&is_shutting_down),

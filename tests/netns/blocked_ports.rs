@@ -14,6 +14,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "blocked_ports::status_reports_that_no_leader_responds",
         status_reports_that_no_leader_responds,
     ),
+    (
+        "blocked_ports::attribute_of_an_unreachable_node_causes_a_failover",
+        attribute_of_an_unreachable_node_causes_a_failover,
+    ),
 ];
 
 fn with_firewall(play: impl FnOnce(&Stage<'_>)) {
@@ -69,5 +73,33 @@ fn status_reports_that_no_leader_responds() {
             .unwrap();
         assert_eq!(stage.active(), active);
         assert!(hosts.iter().all(|host| stage.lab.is_on(host)));
+    });
+}
+
+fn attribute_of_an_unreachable_node_causes_a_failover() {
+    with_firewall(|stage| {
+        let rule = "location connected vip rule -inf: pingd eq 0\n";
+        stage.cluster.load(rule).unwrap();
+        let active = stage.active();
+        block_rpc(stage, &active, "input");
+        block_rpc(stage, &active, "output");
+        let program = stage.lab.program().display().to_string();
+        let update = [
+            &*program,
+            "attrd_updater",
+            "-n",
+            "pingd",
+            "-U",
+            "0",
+            "-d",
+            "1s",
+        ];
+        assert_eq!(stage.cluster.run(&active, &update).unwrap().code, 0);
+        let has_moved = || stage.prober.active().is_some_and(|host| host != active);
+        stage
+            .cluster
+            .wait("the failover", 120_000, has_moved)
+            .unwrap();
+        stage.never_twice();
     });
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
+use crate::cib::Command;
 use crate::cib::status::attribute;
 use crate::clock::{self, Mono};
 use crate::counts;
@@ -20,6 +21,7 @@ const QUEUE_CAPACITY: usize = 1024;
 enum Input {
     Event(Event),
     Request(Request, oneshot::Sender<AttributeResponse>),
+    OverdueWrite(oneshot::Sender<Option<Command>>),
 }
 
 /// Handle to the attribute manager, which exits when all handles are dropped.
@@ -55,6 +57,14 @@ impl Handle {
             AttributeResponse::Values(mut values) => values.pop().map(|(_, value)| value),
             _ => None,
         }
+    }
+
+    /// Returns the write that the CIB lacks, if it includes a value of this node whose dampening
+    /// has ended.
+    pub(crate) async fn overdue_write(&self) -> Option<Command> {
+        let (sender, receiver) = oneshot::channel();
+        self.inputs.send(Input::OverdueWrite(sender)).await.ok()?;
+        receiver.await.ok()?
     }
 
     /// Submits a client request. Returns `None` if the daemon is shutting down.
@@ -105,6 +115,10 @@ async fn run(
         };
         let event = match input {
             Input::Event(event) => event,
+            Input::OverdueWrite(response) => {
+                let _ = response.send(machine.overdue_write());
+                continue;
+            }
             Input::Request(request, response) => {
                 last_ticket += 1;
                 clients.insert(last_ticket, response);

@@ -195,6 +195,24 @@ fn dampening_waits_for_further_changes() {
 }
 
 #[test]
+fn own_value_is_overdue_from_the_end_of_its_dampening_until_it_is_in_the_cib() {
+    let mut node = Node::new(2);
+    node.step(Event::Asked(
+        1,
+        with(update("p", Some("1")), None, false, true),
+    ));
+    node.step(Event::Asked(
+        2,
+        with(update("a", Some("1")), Some(5_000), false, false),
+    ));
+    assert_eq!(node.machine.overdue_write(), None);
+    node.tick(5_000);
+    let write = node.machine.overdue_write().expect("the value is overdue");
+    node.step(Event::Cib(apply(&cib(&[1, 2]), &write).cib));
+    assert_eq!(node.machine.overdue_write(), None);
+}
+
+#[test]
 fn dampening_change_or_refresh_writes_immediately() {
     for event in [
         Request::Refresh,

@@ -10,7 +10,7 @@ use crate::clock::Mono;
 use crate::terms::NodeName;
 use crate::xml::{Element, id_of};
 
-use super::machine::AttributeManager;
+use super::machine::{Attribute, AttributeManager};
 use super::types::{AttributeChange, Effect, WriteId};
 use super::value::values_equal;
 
@@ -175,6 +175,44 @@ impl AttributeManager {
         duplicates.into_iter().chain([modify]).collect()
     }
 
+    /// Returns the write that the CIB lacks, if it includes a value of this node.
+    pub(super) fn overdue_write(&self) -> Option<Command> {
+        let due = (self.attributes.iter()).filter(|(_, it)| !it.kind.private && it.due.is_none());
+        let (commands, values): (Vec<_>, Vec<_>) = due
+            .map(|(name, attribute)| self.differences(name, attribute))
+            .unzip();
+        let own_id = self.me.to_string();
+        let has_own_value = values.iter().flatten().any(|it| it.id == own_id);
+        has_own_value.then(|| Command::transaction(commands.concat()))
+    }
+
+    /// Returns the commands that bring the CIB up to date with an attribute, and their values.
+    fn differences(
+        &self,
+        name: &str,
+        attribute: &Attribute,
+    ) -> (Vec<Command>, Vec<AttributeChange>) {
+        let (mut commands, mut values) = (Vec::new(), Vec::new());
+        for (host, (value, _)) in &attribute.values {
+            if values_equal(self.cib_values.get(name, host), value.as_deref()) {
+                continue;
+            }
+            // The node's ID is not known yet; retry later.
+            let Some(identity) = self.cib_location(host) else {
+                continue;
+            };
+            let set_id = attribute.kind.set_id.as_deref();
+            commands.extend(self.set_commands(&identity, set_id, name, value.as_deref()));
+            values.push(AttributeChange {
+                host: host.clone(),
+                id: identity.id,
+                name: name.to_owned(),
+                value: value.clone(),
+            });
+        }
+        (commands, values)
+    }
+
     /// Writes all values that differ from the CIB and are not being dampened.
     pub(super) fn write(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.writer.in_flight.retain(|write| write.until > now);
@@ -190,25 +228,7 @@ impl AttributeManager {
             if attribute.kind.private || is_dampened || is_in_flight {
                 continue;
             }
-            let mut commands: Vec<Command> = Vec::new();
-            let mut values = Vec::new();
-            for (host, (value, _)) in &attribute.values {
-                if values_equal(self.cib_values.get(name, host), value.as_deref()) {
-                    continue;
-                }
-                // The node's ID is not known yet; retry later.
-                let Some(identity) = self.cib_location(host) else {
-                    continue;
-                };
-                let set_id = attribute.kind.set_id.as_deref();
-                commands.extend(self.set_commands(&identity, set_id, name, value.as_deref()));
-                values.push(AttributeChange {
-                    host: host.clone(),
-                    id: identity.id,
-                    name: name.clone(),
-                    value: value.clone(),
-                });
-            }
+            let (commands, values) = self.differences(name, attribute);
             if !commands.is_empty() {
                 new_writes.push((name.clone(), values, commands));
             }

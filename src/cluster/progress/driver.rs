@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
+use super::attribute_recovery;
 use super::backlog::Backlog;
 use super::monitor::{Effect, Monitor, Observation, Peer, PeerRecord};
 use super::two_node::{self, PairObservation};
+use crate::attributes;
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib};
 use crate::clock::{Mono, effective_options, input_at, wall_s};
@@ -28,6 +30,8 @@ const STEP_INTERVAL: Duration = Duration::from_millis(500);
 const VERDICT_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between two tests of a working connection to the leader.
 const TEST_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between two checks for a recovery that waits for a node attribute.
+const ATTRIBUTE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time after which a test has failed.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A peer's report is ignored after this long without a heartbeat.
@@ -47,6 +51,7 @@ pub fn leaderless_ms(presence: &presence::Handle) -> u64 {
 pub async fn run(
     raft: Raft,
     presence: presence::Handle,
+    attributes: attributes::driver::Handle,
     timing: presence::Timing,
     backlog: &'static Backlog,
     is_shutting_down: Arc<AtomicBool>,
@@ -54,6 +59,7 @@ pub async fn run(
     let driver = Driver {
         raft,
         presence,
+        attributes,
         timing,
         backlog,
         is_shutting_down,
@@ -61,6 +67,7 @@ pub async fn run(
     };
     tokio::join!(
         driver.report(),
+        driver.watch_attributes(),
         driver.test_leader(),
         driver.lead(),
         driver.judge_peer()
@@ -70,6 +77,7 @@ pub async fn run(
 struct Driver {
     raft: Raft,
     presence: presence::Handle,
+    attributes: attributes::driver::Handle,
     timing: presence::Timing,
     backlog: &'static Backlog,
     is_shutting_down: Arc<AtomicBool>,
@@ -94,6 +102,35 @@ impl Driver {
             self.presence.progress().set_own(self.own_progress());
             sleep(STEP_INTERVAL).await;
         }
+    }
+
+    /// Counts a node attribute as an unwritten result while a recovery waits for it.
+    async fn watch_attributes(&self) {
+        let mut unwritten = None;
+        loop {
+            sleep(ATTRIBUTE_INTERVAL).await;
+            let is_waiting = !self.can_commit() && self.attribute_holds_up_recovery().await;
+            unwritten = is_waiting.then(|| unwritten.unwrap_or_else(|| self.backlog.results()));
+        }
+    }
+
+    /// False if this node reaches no leader, or a disk is stalled in two-node mode.
+    fn can_commit(&self) -> bool {
+        let own = self.own_progress();
+        let has_stalled_disk = self.raft.peer_contact().is_some_and(|(peer, ..)| {
+            let peer = self.presence.progress().of_peer(peer).unwrap_or_default();
+            own.disk_stalled_ms.max(peer.progress.disk_stalled_ms) > STALLED_DISK_MS
+        });
+        own.unreached_ms.is_none() && !has_stalled_disk
+    }
+
+    async fn attribute_holds_up_recovery(&self) -> bool {
+        let Some(write) = self.attributes.overdue_write().await else {
+            return false;
+        };
+        let (cib, input) = (self.raft.local().cib.clone(), input_at(wall_s()));
+        let check = move || attribute_recovery::waits_for(&cib, &write, &input);
+        tokio::task::spawn_blocking(check).await.unwrap_or(false)
     }
 
     /// Two-node mode: tells Raft what the peer's heartbeats show.

@@ -9,6 +9,7 @@
 //! Side effects: none in `monitor` and `two_node`; `driver` writes through Raft and tests the
 //! connection to the leader.
 
+mod attribute_recovery;
 mod backlog;
 mod driver;
 mod monitor;
