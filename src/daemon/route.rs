@@ -73,6 +73,7 @@ pub(super) struct Router {
     /// Callback that starts a new guard. `new_guard_at` holds the time of the last call.
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
+    pub(super) guard_probe: crate::guard::GuardProbe,
     pub(super) guard_upgrade: GuardUpgrade,
     /// Forwards lease renewals to the guard process. The lease thread gets this sender only at
     /// cluster level 3 (ownership tracking), where every guard supports renewal messages.
@@ -458,6 +459,8 @@ impl Router {
             self.step(Event::PeerReturned).await;
         }
         self.check_voter_replacement(Mono::now());
+        let lease = (self.guard_client.lock().expect("lock is not poisoned")).last_lease();
+        self.guard_probe.tick(lease);
         self.poll_watchdog().await;
         self.poll_gate().await;
     }

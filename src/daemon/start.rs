@@ -282,7 +282,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     )
     .await?;
     let _admin_listener = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
-    guard::process::connect_or_spawn(&paths, &program, &guard_client).await;
+    let mut guard_probe = guard::GuardProbe::new(&paths, &config);
+    guard::process::connect_or_spawn(&paths, &program, &guard_client, &mut guard_probe).await;
     let router_steps = Arc::default();
     WatchedTasks {
         router_steps: Arc::clone(&router_steps),
@@ -357,6 +358,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
             Box::new(move || guard::process::spawn(&data, &program))
         },
         new_guard_at: Mono::now(),
+        guard_probe,
         guard_upgrade: GuardUpgrade::default(),
         renewals: Some(RenewalSender::new(&paths.data)),
         lease_file: guard_dir.as_deref().map(Journal::lease_file),

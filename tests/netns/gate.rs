@@ -58,6 +58,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "gate::new_guard_takes_over_the_tables",
         new_guard_takes_over_the_tables,
     ),
+    ("gate::hung_guard_is_replaced", hung_guard_is_replaced),
 ];
 
 const VIP6: &str = "2001:db8::100";
@@ -312,6 +313,24 @@ fn new_guard_takes_over_the_tables() {
             .unwrap();
         await_covered(stage, true);
         assert_eq!(handles(), tables, "the tables were recreated");
+    });
+}
+
+fn hung_guard_is_replaced() {
+    // The lease that the guard knows ends before it is replaced.
+    with_gate(&[NO_FENCING, "property node-loss-timeout=2s\n"], |stage| {
+        let guard = shell(stage.lab, "host2", "pgrep -of '[g]uard --dir'");
+        let run = |line: &str| shell(stage.lab, "host2", &line.replace("PID", guard.trim()));
+        run("kill -STOP PID");
+        let is_gone = || run("pgrep -f '[g]uard --dir' | grep -x PID; true").is_empty();
+        stage.cluster.wait("its end", 30_000, is_gone).unwrap();
+        let answers = || local_answers(stage) == [true; 2];
+        stage
+            .cluster
+            .wait("the addresses", 60_000, answers)
+            .unwrap();
+        stage.cluster.check_daemons().unwrap();
+        stage.never_twice();
     });
 }
 

@@ -136,6 +136,11 @@ impl GuardClient {
         self.send_message(&GuardMessage::Lease(lease))
     }
 
+    /// Returns the argument of the last [`Self::lease`].
+    pub(crate) fn last_lease(&self) -> Option<Lease> {
+        self.lease
+    }
+
     /// Registers the stop call of a resource that may now be running, or unregisters the resource.
     /// Returns true once the guard has received it.
     pub fn resource(&mut self, rsc: &RscId, stop: Option<&Invocation>) -> bool {
@@ -329,17 +334,20 @@ impl RenewalSender {
     pub(crate) fn send(&mut self, lease: &crate::presence::LeaseSnapshot) {
         let messages = GuardMessage::for_renewal(lease).flat_map(|it| serde_json::to_string(&it));
         let lines: String = messages.map(|line| line + "\n").collect();
-        let connection = self.connection.take().or_else(|| self.connect().ok());
+        let connection = self
+            .connection
+            .take()
+            .or_else(|| connect_nonblocking(&self.socket).ok());
         self.connection =
             connection.filter(|it| it.send(lines.as_bytes()).is_ok_and(|n| n == lines.len()));
     }
+}
 
-    fn connect(&self) -> std::io::Result<socket2::Socket> {
-        let kind = socket2::Type::STREAM.nonblocking();
-        let socket = socket2::Socket::new(socket2::Domain::UNIX, kind, None)?;
-        socket.connect(&socket2::SockAddr::unix(&self.socket)?)?;
-        Ok(socket)
-    }
+pub(super) fn connect_nonblocking(path: &Path) -> std::io::Result<socket2::Socket> {
+    let kind = socket2::Type::STREAM.nonblocking();
+    let socket = socket2::Socket::new(socket2::Domain::UNIX, kind, None)?;
+    socket.connect(&socket2::SockAddr::unix(path)?)?;
+    Ok(socket)
 }
 
 fn resource_message(rsc: &RscId, stop: &Option<StopCall>) -> GuardMessage {

@@ -57,6 +57,11 @@ fn encode_line(message: &GuardMessage) -> Vec<u8> {
     line
 }
 
+fn write_lease_line(file: &File, due: u64, lease: Lease) -> io::Result<()> {
+    let line = format!("{due} {}", serde_json::to_string(&lease)?);
+    file.write_all_at(format!("{line:<LEASE_BYTES$}\n").as_bytes(), 0)
+}
+
 impl Journal {
     /// Returns the path of the file that holds the expiry time of the short lease.
     pub(crate) fn lease_file(dir: &Path) -> PathBuf {
@@ -92,6 +97,22 @@ impl Journal {
         Self::read(dir)?;
         let text = fs::read_to_string(Self::lease_file(dir)).ok()?;
         serde_json::from_str(text.split_once(' ')?.1).ok()
+    }
+
+    /// Records a run lease that a hung guard has missed, so that its successor does not take it
+    /// for expired. The short lease stays as it is, because the gate may have closed.
+    pub(super) fn extend_run_lease(dir: &Path, current: Lease) -> Option<()> {
+        let path = Self::lease_file(dir);
+        let text = fs::read_to_string(&path).ok()?;
+        let (due, recorded) = text.split_once(' ')?;
+        let recorded: Lease = serde_json::from_str(recorded).ok()?;
+        let lease = Lease {
+            until: recorded.until.max(current.until),
+            stop_by: recorded.stop_by.max(current.stop_by),
+            keep: current.keep,
+            heard: recorded.heard,
+        };
+        write_lease_line(&create(&path).ok()?, due.parse().ok()?, lease).ok()
     }
 
     fn read(dir: &Path) -> Option<String> {
@@ -193,9 +214,7 @@ impl Journal {
         let due = state.next_removal_deadline().unwrap_or_default().0;
         let lease = state.current_lease();
         if self.written_lease.take() != Some((due, lease)) {
-            let line = format!("{due} {}", serde_json::to_string(&lease)?);
-            self.lease
-                .write_all_at(format!("{line:<LEASE_BYTES$}\n").as_bytes(), 0)?;
+            write_lease_line(&self.lease, due, lease)?;
         }
         self.written_lease = Some((due, lease));
         Ok(())

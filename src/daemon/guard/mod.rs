@@ -29,6 +29,7 @@ mod client;
 mod event_loop;
 mod gate;
 mod journal;
+mod probe;
 pub(super) mod process;
 mod sbd_poller;
 pub(super) mod sbd_state;
@@ -52,6 +53,7 @@ pub use client::GuardClient;
 pub(super) use client::{GateBarrier, RenewalSender};
 pub use event_loop::run;
 pub(super) use journal::Journal;
+pub(super) use probe::GuardProbe;
 pub use sbd_poller::SbdSlots;
 pub use sbd_state::SharedDisk;
 #[cfg(any(debug_assertions, feature = "simulation"))]

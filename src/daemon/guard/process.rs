@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::event_loop::{self, GuardJob};
 use super::gate::Gate;
 use super::stopping::{self, Progress};
-use super::{GuardClient, SbdSlots, WatchdogSettings, is_alive, socket_path};
+use super::{GuardClient, GuardProbe, SbdSlots, WatchdogSettings, is_alive, socket_path};
 use crate::clock::Mono;
 use crate::process::{self, ControlGroup};
 use crate::rpc::{NodeConfig, Paths};
@@ -30,6 +30,7 @@ pub(crate) async fn connect_or_spawn(
     paths: &Paths,
     program: &Path,
     guard_client: &Mutex<GuardClient>,
+    probe: &mut GuardProbe,
 ) {
     let connected = || guard_client.lock().expect("lock is not poisoned").connect();
     if connected() {
@@ -40,6 +41,8 @@ pub(crate) async fn connect_or_spawn(
     let mut was_alive = false;
     while !connected() {
         tokio::time::sleep(Duration::from_millis(5)).await;
+        // An attempt to connect to a hung guard takes a whole tick.
+        probe.tick(None);
         if Mono::now().since(checked_at) >= RESPAWN_CHECK_INTERVAL_MS {
             checked_at = Mono::now();
             // The new guard may have found an expired lease in the journal, acted, and exited.
