@@ -238,6 +238,9 @@ impl StopRule {
             Containment::IfObserved if is_contained || seeded(Bug::AllContained) => {
                 timeouts.min(self.grace_ms)
             }
+            // The guard waits out the daemon's attempt before it makes its own. The budget must
+            // cover both, because fencing may be disabled after the node is lost.
+            Containment::Never if self.awaits_device => timeouts.saturating_mul(2),
             Containment::IfObserved | Containment::Never => timeouts,
         }
     }

@@ -207,20 +207,24 @@ impl GuardState {
         self.awaiting_device.clear();
     }
 
-    /// Returns when a silent daemon is replaced. If no node relies on a stop budget, a daemon that
-    /// has begun to stop resources may use its operations' timeouts: the guard would have to repeat
-    /// them, and their agents could not reach the CIB.
+    /// Returns when a silent daemon is replaced. If recovery waits for a fence device, a daemon
+    /// that has begun to stop resources may use the first half of their budgets: the guard would
+    /// have to repeat its operations, and their agents could not reach the CIB.
     fn silence_deadline(&self) -> Mono {
-        let awaits_device = |(call, step): (&StopCall, Option<&StopStep>)| {
-            step.is_some() && self.awaiting_device.contains(call.rsc.base())
+        let silent_at = self.last_message_at.plus(DAEMON_TIMEOUT_MS);
+        let mut tolerated_until = match self.last_message_at < self.lease_until {
+            true => self.last_message_at.plus(FENCED_DAEMON_TIMEOUT_MS),
+            false => Mono(u64::MAX),
         };
-        if self.lease_until == Mono(0) || !self.lease_bound_resources().all(awaits_device) {
-            self.last_message_at.plus(DAEMON_TIMEOUT_MS)
-        } else if self.last_message_at < self.lease_until {
-            self.last_message_at.plus(FENCED_DAEMON_TIMEOUT_MS)
-        } else {
-            Mono(u64::MAX)
+        for (call, step) in self.lease_bound_resources() {
+            let awaits_device = self.awaiting_device.contains(call.rsc.base());
+            let Some(step) = step.filter(|_| awaits_device && self.lease_until != Mono(0)) else {
+                return silent_at;
+            };
+            let half_ms = step.undertaking.budget_ms.saturating_sub(KILL_RESERVE_MS) / 2;
+            tolerated_until = tolerated_until.min(self.lease_until.plus(half_ms));
         }
+        silent_at.max(tolerated_until)
     }
 
     fn apply_deferred_steps(&mut self, now: Mono) {

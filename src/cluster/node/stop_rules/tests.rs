@@ -86,7 +86,8 @@ fn only_a_contained_service_gets_the_short_grace() {
     };
     assert_eq!(
         budget(&rules(&[], &resources, "", protection), "web", true),
-        30_000
+        60_000,
+        "an attempt by the daemon, and one by the guard"
     );
 }
 

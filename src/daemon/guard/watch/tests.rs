@@ -417,10 +417,9 @@ fn stalled_daemon_keeps_its_operations_if_recovery_waits_for_a_device() {
     state.handle_message(Mono(5_900), lease(6_000));
     assert_eq!(state.decide(Mono(6_500)), GuardDecision::Wait(Mono(10_900)));
     state.handle_message(Mono(6_500), lease(6_000));
-    assert_eq!(
-        state.decide(Mono(9_000)),
-        GuardDecision::Wait(Mono(126_000))
-    );
+    assert_eq!(state.decide(Mono(9_000)), GuardDecision::Wait(Mono(66_000)));
+    let tasks = state.tasks(Mono(66_000));
+    assert_eq!(tasks[0].kill_at, Some(Mono(126_000)), "time to stop");
     state.handle_message(Mono(6_500), may_run("web"));
     assert_eq!(state.decide(Mono(9_000)), GuardDecision::Act);
     state.handle_message(Mono(6_500), GuardMessage::Gone("web".into()));
