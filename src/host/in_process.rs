@@ -142,6 +142,12 @@ fn is_this_binary(program: &Path) -> bool {
     id(program).is_some_and(|it| Some(it) == id(Path::new("/proc/self/exe")))
 }
 
+/// Whether this process can open as many files as an action needs.
+fn has_descriptors() -> bool {
+    let files: Result<Vec<_>, _> = (0..8).map(|_| std::fs::File::open("/")).collect();
+    files.is_ok()
+}
+
 /// If the thread fails, the channel closes and all actions run as processes.
 fn start_thread() -> mpsc::Sender<Job> {
     let (jobs, inbox) = mpsc::channel(QUEUE_CAPACITY);
@@ -187,6 +193,8 @@ async fn run_job(job: Job, addresses: Rc<vip::InProcessAgent>) {
             InProcessKind::LinkMonitor => Some(Ok(vip::monitor_link_watcher(&env))),
             InProcessKind::Vrrp => Some(vrrp::monitor(&env).await.map(|_| OcfExit::OK)),
         };
+        // Spawning the agent instead waits for descriptors.
+        let outcome = outcome.filter(|it| matches!(it, Ok(OcfExit::OK)) || has_descriptors());
         Some((
             ocf::report_outcome(&env, outcome?),
             ocf::MESSAGES.with(|it| it.take()),
