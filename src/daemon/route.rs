@@ -122,7 +122,7 @@ const GUARD_UPGRADE_IDLE_MS: u64 = 2_000;
 /// How long a node that hears only from the leader remembers its contact with a former leader.
 const FORMER_LEADER_CONTACT_MS: u64 = 30_000;
 
-/// Interval between checks of the address gate, if `address-lease` is set.
+/// Interval between checks of the address gate and of the addresses that the guard has removed.
 const GATE_CHECK_INTERVAL_MS: u64 = 500;
 
 /// The channels on which the loop receives input.
@@ -471,6 +471,7 @@ impl Router {
             return;
         }
         self.gate_check_at = Some(now.plus(GATE_CHECK_INTERVAL_MS));
+        self.stop_removed_addresses().await;
         if options::value(self.node.cib(), "address-lease").is_none() {
             return;
         }
@@ -478,6 +479,17 @@ impl Router {
         // A guard that is busy or restarting does not respond, but its gate stays in the kernel.
         if let Some(has_gate) = has_gate {
             self.step(Event::Gate(has_gate)).await;
+        }
+    }
+
+    /// A guard that was stalled or restarted removes addresses whose lease this daemon has kept.
+    /// Recording their stop makes the cluster start them again, whether or not they have a monitor.
+    async fn stop_removed_addresses(&self) {
+        let mut removed =
+            (self.guard_client.lock().expect("lock is not poisoned")).removed_addresses();
+        removed.retain(|rsc| self.executor.status().active.contains(rsc));
+        if !removed.is_empty() {
+            self.executor.send(executor::Event::StopNow(removed)).await;
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{GuardHint, GuardMessage, Lease, StopCall, WatchdogStatus, socket_path};
+use super::{GuardHint, GuardMessage, GuardQuery, Lease, StopCall, WatchdogStatus, socket_path};
 use crate::clock::{Mono, boot_us};
 use crate::executor::Invocation;
 use crate::node::stop_plan::StopPlan;
@@ -216,13 +216,23 @@ impl GuardClient {
         self.request(b"?", &GuardMessage::Gate)
     }
 
+    /// Returns the addresses that the guard has removed and this daemon has not reported as gone.
+    pub(crate) fn removed_addresses(&self) -> Vec<RscId> {
+        // The guard of an earlier release would log each request.
+        let request = || self.request(b"?", &GuardQuery::RemovedAddresses);
+        (!self.is_outdated())
+            .then(request)
+            .flatten()
+            .unwrap_or_default()
+    }
+
     /// An old guard closes the connection on an unknown request, so each has its own connection.
-    fn request<T: DeserializeOwned>(&self, prefix: &[u8], request: &GuardMessage) -> Option<T> {
+    fn request<T: DeserializeOwned>(&self, prefix: &[u8], request: &impl Serialize) -> Option<T> {
         serde_json::from_str(&self.exchange(prefix, request).ok()?).ok()
     }
 
     /// Returns the response line, which is empty if the guard does not know the request.
-    fn exchange(&self, prefix: &[u8], request: &GuardMessage) -> std::io::Result<String> {
+    fn exchange(&self, prefix: &[u8], request: &impl Serialize) -> std::io::Result<String> {
         let mut stream = UnixStream::connect(&self.socket)?;
         stream.set_write_timeout(Some(MESSAGE_TIMEOUT))?;
         stream.set_read_timeout(Some(MESSAGE_TIMEOUT))?;

@@ -15,7 +15,7 @@ use super::gate::{Gate, GateStatus};
 use super::journal::Journal;
 use super::watch::{GuardDecision, GuardState, StopTask};
 use super::watchdog::{Watchdog, WatchdogSettings, WatchdogStatus};
-use super::{GuardHint, GuardMessage, StopCall, lock_path};
+use super::{GuardHint, GuardMessage, GuardQuery, StopCall, lock_path};
 use crate::clock::Mono;
 
 /// Maximum length of a message from the daemon, in bytes. It must fit a stop call with all its
@@ -323,6 +323,14 @@ fn process_messages(
             };
             if let Ok(hint) = serde_json::from_slice::<GuardHint>(message) {
                 state.handle_hint(hint);
+                continue;
+            }
+            if let Ok(GuardQuery::RemovedAddresses) = serde_json::from_slice(message) {
+                let response = serde_json::to_string(&state.removed_addresses).unwrap_or_default();
+                daemon.open &= daemon
+                    .stream
+                    .write_all((response + "\n").as_bytes())
+                    .is_ok();
                 continue;
             }
             match serde_json::from_slice::<GuardMessage>(message) {

@@ -122,6 +122,13 @@ pub(super) enum GuardHint {
     AwaitsDevice(RscId, bool),
 }
 
+/// A request that the guards of earlier releases do not know.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum GuardQuery {
+    /// Asks for the addresses that the guard has removed and the daemon has not reported as gone.
+    RemovedAddresses,
+}
+
 /// The agent call that stops a resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopCall {

@@ -53,6 +53,8 @@ pub(crate) struct GuardState {
     lapse: Option<GateLapse>,
     /// Whether the guard has removed the addresses since the last renewal and the last start.
     is_removed: bool,
+    /// The addresses that the guard has removed and the daemon has not reported as gone.
+    pub(super) removed_addresses: BTreeSet<RscId>,
     /// Whether the gate works and a daemon is connected, so that addresses may wait for a renewal.
     pub(crate) may_suspend: bool,
     /// Changes of the plan that wait for the end of an address's suspension. They could lift the
@@ -164,6 +166,7 @@ impl GuardState {
             }
             GuardMessage::Gone(rsc) => {
                 self.may_run.remove(&rsc);
+                self.removed_addresses.remove(&rsc);
                 self.promoted.remove(&rsc);
                 self.lapse.take_if(|lapse| {
                     lapse.addresses.remove(&rsc);
@@ -329,6 +332,7 @@ impl GuardState {
     pub(crate) fn on_addresses_removed(&mut self) {
         self.lapse = None;
         self.is_removed = true;
+        (self.removed_addresses).extend(self.short_leased.keys().cloned());
     }
 
     fn update_lease(&mut self, now: Mono, lease: Lease) {
