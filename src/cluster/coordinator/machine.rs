@@ -43,7 +43,7 @@ mod startup;
 use backoff::{PlanReason, RepeatTracker, SHUTDOWN_RETRY_MS};
 use interrupted::InterruptedCommand;
 use late_fencing::LateFencing;
-use ownership_check::{OwnershipCheck, is_stop_or_demote};
+use ownership_check::{OwnershipCheck, is_pre_notification, is_stop_or_demote};
 #[doc(hidden)]
 pub use startup::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 
@@ -149,6 +149,8 @@ struct Transition {
     deferred_shutdown: Option<TransitionKey>,
     /// Whether the graph shuts down a node.
     has_shutdown: bool,
+    /// Whether the graph has pre-notifications.
+    has_notification: bool,
     /// Whether anything other than a rejected command has aborted the transition.
     has_new_input: bool,
     /// Nodes that are going down because of an action in this graph. Only actions that have already
@@ -543,10 +545,12 @@ impl CoordinatorMachine {
             describe_graph(&graph)
         )));
         let has_shutdown = graph.actions().any(|it| it.task == Task::Shutdown);
+        let has_notification = graph.actions().any(is_pre_notification);
         self.state = State::Executing(Box::new(Transition {
             number,
             began: now,
             has_shutdown,
+            has_notification,
             has_new_input: false,
             execution: GraphExecution::new(graph),
             abort: None,
@@ -608,11 +612,14 @@ impl CoordinatorMachine {
             if may_hold_stops && unprobed.is_none() {
                 unprobed = Some(moves::UnprobedMoves::find(&t.execution));
             }
-            let holds_stops = may_hold_stops
+            let holds_stops = (may_hold_stops || !limits.exempts_stops && t.has_notification)
                 && *awaits_probe.get_or_insert_with(|| check.awaits_probe_of_owner(&t.execution));
             unprobed_nodes.release_if_stalled(&t.execution);
             let blocked = |action: &Action| {
-                holds_stops && (is_stop_or_demote(action) || action.task == Task::Shutdown)
+                holds_stops
+                    && (is_stop_or_demote(action)
+                        || is_pre_notification(action)
+                        || action.task == Task::Shutdown)
                     || unprobed.as_ref().is_some_and(|it| it.holds(action))
                     || unprobed_nodes.holds(action)
                     || awaits_node(action)

@@ -107,9 +107,9 @@ impl<'a> OwnershipCheck<'a> {
 
     /// Whether a probe is ready or in flight for a resource that the record shows on the probed
     /// node. The policy engine takes a resource without history for stopped, as after a refresh, and
-    /// plans to restart what depends on it or to let its node shut down. Stops and shutdowns
-    /// therefore wait for such a probe, whose result aborts the transition if the resource is
-    /// running.
+    /// plans to restart what depends on it or to let its node shut down. Stops, shutdowns and
+    /// pre-notifications therefore wait for such a probe, whose result aborts the transition if the
+    /// resource is running.
     pub(super) fn awaits_probe_of_owner(&self, execution: &GraphExecution) -> bool {
         let open = execution.ready_actions().chain(execution.in_flight());
         let probes = open.filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
@@ -131,6 +131,10 @@ impl<'a> OwnershipCheck<'a> {
 
 pub(super) fn is_stop_or_demote(action: &Action) -> bool {
     matches!(action.task, Task::Resource(Verb::Stop | Verb::Demote))
+}
+
+pub(super) fn is_pre_notification(action: &Action) -> bool {
+    action.task == Verb::Notify && action.meta("notify_type") == Some("pre")
 }
 
 fn meta_limit(action: &Action, names: &[&str]) -> Option<usize> {
