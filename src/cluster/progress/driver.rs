@@ -32,6 +32,8 @@ const VERDICT_INTERVAL: Duration = Duration::from_millis(100);
 const TEST_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between two checks for a recovery that waits for a node attribute.
 const ATTRIBUTE_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between two test writes to the store.
+const DISK_TEST_INTERVAL: Duration = Duration::from_secs(10);
 /// Time after which a test has failed.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A peer's report is ignored after this long without a heartbeat.
@@ -67,6 +69,7 @@ pub async fn run(
     };
     tokio::join!(
         driver.report(),
+        driver.test_idle_disk(),
         driver.watch_attributes(),
         driver.test_leader(),
         driver.lead(),
@@ -101,6 +104,17 @@ impl Driver {
         loop {
             self.presence.progress().set_own(self.own_progress());
             sleep(STEP_INTERVAL).await;
+        }
+    }
+
+    /// An idle cluster writes nothing, so a failed disk would show only during the next failover.
+    async fn test_idle_disk(&self) {
+        loop {
+            sleep(DISK_TEST_INTERVAL).await;
+            if self.raft.local().members.len() > 1 && self.raft.store_stalled_ms() == 0 {
+                // The write stays queued after its timeout.
+                self.raft.test_disk(Duration::ZERO).await;
+            }
         }
     }
 
