@@ -28,6 +28,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "disks::killed_lab_leaves_no_loop_devices",
         killed_lab_leaves_no_loop_devices,
     ),
+    (
+        "disks::failed_disks_of_idle_nodes_are_reported",
+        failed_disks_of_idle_nodes_are_reported,
+    ),
 ];
 
 /// Runs a shell script on a host and returns its output.
@@ -98,6 +102,28 @@ fn writes_to_a_stalled_disk_block() {
         restart(stage, &host);
         assert!(!stage.lab.is_disk_stalled(&host));
         stage.never_twice();
+    });
+}
+
+/// Two of three disks fail, so that the CIB cannot record it.
+fn failed_disks_of_idle_nodes_are_reported() {
+    on_file_systems(|stage| {
+        stage.cluster.await_level(60_000).unwrap();
+        let (active, leader) = (stage.active(), stage.leader());
+        let mut followers = stage.lab.names();
+        followers.retain(|host| *host != leader);
+        for host in &followers {
+            stage.lab.break_disk(host).unwrap();
+        }
+        let is_reported = || {
+            let status = stage.cluster.crm(&leader, &["status"]).unwrap_or_default();
+            (followers.iter()).all(|host| status.contains(&format!("DISK FAILS on {host}")))
+        };
+        stage
+            .cluster
+            .wait("the report", 90_000, is_reported)
+            .unwrap();
+        assert_eq!(stage.active(), active);
     });
 }
 

@@ -269,6 +269,7 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         let unresponsive = takeover::describe_unresponsive_nodes(facts, cluster);
         lines.extend(unresponsive.iter().map(|text| format!("  * {text}")));
         lines.extend(hung_disk_warning(cluster).map(|text| format!("  * {text}")));
+        lines.extend(peer_disk_warnings(cluster).map(|text| format!("  * {text}")));
         lines.extend(full_disk_warning(cluster).map(|text| format!("  * {text}")));
         let watchdog = show::LocalWatchdog::from_status(cluster).and_then(|it| it.problem());
         lines.extend(watchdog.map(|text| format!("  * {text}")));
@@ -314,8 +315,14 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
     lines
 }
 
-/// Reports a hung or failing disk on the queried node. A node can detect this only for its own disk, so `crm
-/// doctor` queries every node.
+/// Reports the other nodes whose disk hangs or fails.
+fn peer_disk_warnings(cluster: &ClusterStatus) -> impl Iterator<Item = String> {
+    let peers = cluster.more["peers_without_disk"].as_array().into_iter();
+    (peers.flatten().filter_map(|it| it.as_str()))
+        .map(|node| format!("DISK FAILS on {node}: it cannot vote; check df -h and dmesg there"))
+}
+
+/// Reports a hung or failing disk on the queried node.
 fn hung_disk_warning(cluster: &ClusterStatus) -> Option<String> {
     if let Some(error) = cluster.more["disk_error"].as_str() {
         return Some(format!(

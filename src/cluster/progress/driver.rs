@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::attribute_recovery;
 use super::backlog::Backlog;
-use super::monitor::{Effect, Monitor, Observation, Peer, PeerRecord};
+use super::monitor::{Effect, MIN_TIMEOUT_MS, Monitor, Observation, Peer, PeerRecord};
 use super::two_node::{self, PairObservation};
 use crate::attributes;
 use crate::cib::status::node_state::NodeState;
@@ -47,6 +47,23 @@ pub fn disk_failure(raft: &Raft) -> Option<String> {
 /// Returns for how long this node has had no contact with a leader, in milliseconds.
 pub fn leaderless_ms(presence: &presence::Handle) -> u64 {
     presence.progress().own().unreached_ms.unwrap_or(0)
+}
+
+/// Returns the peers whose heartbeats report a failed or stalled disk. Without a majority of working
+/// disks, the CIB cannot record that.
+pub fn peers_without_disk(raft: &Raft, presence: &presence::Handle) -> Vec<String> {
+    let lacks_disk = |member: &&Member| {
+        presence.progress().of_peer(member.id).is_some_and(|it| {
+            Mono::now().since(it.heard_at) < REPORT_LIFETIME_MS
+                && (it.progress.disk_failed || it.progress.disk_stalled_ms > MIN_TIMEOUT_MS)
+        })
+    };
+    let state = raft.local();
+    let peers = state.members.values().filter(|it| it.id != raft.node());
+    peers
+        .filter(lacks_disk)
+        .map(|it| it.name.to_string())
+        .collect()
 }
 
 /// Runs for as long as the daemon does.

@@ -17,5 +17,5 @@ mod restart;
 mod two_node;
 
 pub use backlog::{Backlog, BacklogEntry};
-pub use driver::{disk_failure, leaderless_ms, run};
+pub use driver::{disk_failure, leaderless_ms, peers_without_disk, run};
 pub use restart::check_restart;

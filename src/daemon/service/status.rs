@@ -100,6 +100,7 @@ impl Service {
             "leaving": self.shutdown_handle.wait_reason(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
             "disk_error": crate::progress::disk_failure(&self.raft),
+            "peers_without_disk": crate::progress::peers_without_disk(&self.raft, &self.presence),
             "leaderless_ms": crate::progress::leaderless_ms(&self.presence),
             "disk_free_mib": crate::diagnostics::free_mib(self.executor.agent_environment()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
