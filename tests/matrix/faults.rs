@@ -72,7 +72,7 @@ impl Fault {
     pub(crate) fn is_reportable(&self) -> bool {
         match self.impact {
             Impact::BreaksFencing => true,
-            Impact::Degrades => matches!(self.dependency, "disk" | "rpc-in" | "link"),
+            Impact::Degrades => matches!(self.dependency, "disk" | "rpc-in"),
             _ => self.dependency == "agent-file",
         }
     }
@@ -94,8 +94,7 @@ pub(crate) fn all() -> Vec<Fault> {
         ("lease-udp-in", &["error", "hung"], Harmless),
         ("lease-udp-out", &["error", "hung"], Harmless),
         ("link", &["absent", "hung"], Isolates),
-        ("link", &["wrong"], Degrades),
-        ("link", &["slow", "error", "restarted"], Harmless),
+        ("link", &["wrong", "slow", "error", "restarted"], Harmless),
         ("address", &["absent"], Isolates),
         ("address", &["restarted"], Harmless),
         ("names", &["absent", "hung"], Harmless),

@@ -1,9 +1,10 @@
-//! Nodes whose heartbeats pass while their RPC port is blocked.
+//! Nodes whose heartbeats pass while their RPC port or large packets are blocked.
 
 use rustix::process::Signal;
+use systole::demo::cluster::Cluster;
 
 use crate::balance::shell;
-use crate::cluster::{Stage, on_stage_of};
+use crate::cluster::{Stage, VIP, lab_of, on_stage_with};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -18,23 +19,37 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "blocked_ports::attribute_of_an_unreachable_node_causes_a_failover",
         attribute_of_an_unreachable_node_causes_a_failover,
     ),
+    (
+        "blocked_ports::mtu_black_hole_is_harmless",
+        mtu_black_hole_is_harmless,
+    ),
 ];
 
 fn with_firewall(play: impl FnOnce(&Stage<'_>)) {
     if !std::path::Path::new("/usr/sbin/nft").exists() {
         return crate::skip("nft is not installed");
     }
-    on_stage_of(3, false, |stage| {
+    let lab = lab_of(3, false);
+    for host in lab.names() {
+        // With segmentation offload, the firewall would see packets that no wire carries.
+        shell(&lab, &host, "ip link set eth0 gso_max_segs 1");
+    }
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
+    on_stage_with(&lab, &cluster, VIP, |stage| {
         stage.cluster.await_level(60_000).unwrap();
         play(stage);
     });
 }
 
 fn block_rpc(stage: &Stage<'_>, host: &str, hook: &str) {
+    block(stage, host, hook, "tcp dport 5405");
+}
+
+fn block(stage: &Stage<'_>, host: &str, hook: &str, packets: &str) {
     let rules = format!(
         "nft add table inet blocked; \
          nft 'add chain inet blocked {hook} {{ type filter hook {hook} priority 0; }}'; \
-         nft add rule inet blocked {hook} tcp dport 5405 drop"
+         nft add rule inet blocked {hook} '{packets}' drop"
     );
     shell(stage.lab, host, &rules);
 }
@@ -100,6 +115,23 @@ fn attribute_of_an_unreachable_node_causes_a_failover() {
             .cluster
             .wait("the failover", 120_000, has_moved)
             .unwrap();
+        stage.never_twice();
+    });
+}
+
+fn mtu_black_hole_is_harmless() {
+    with_firewall(|stage| {
+        let (hosts, active, leader) = (stage.lab.names(), stage.active(), stage.leader());
+        let target = hosts.iter().find(|it| **it != active && **it != leader);
+        let target = target.unwrap();
+        for hook in ["input", "output"] {
+            block(stage, target, hook, "meta length > 1280");
+        }
+        let large = "x".repeat(20_000);
+        let write = ["node", "attribute", target, "set", "note", &large];
+        stage.cluster.crm(target, &write).unwrap();
+        stage.settle_on(target);
+        assert!(hosts.iter().all(|host| stage.lab.is_on(host)));
         stage.never_twice();
     });
 }

@@ -115,6 +115,10 @@ pub(crate) async fn source_address(to: SocketAddr) -> Option<SocketAddr> {
     Some(source)
 }
 
+/// The TCP segment size in both directions. Such packets fit IPv6's minimum MTU, so they pass a
+/// tunnel or switch that silently drops larger ones.
+const MAX_SEGMENT_BYTES: u32 = 1_200;
+
 /// Opens a TCP connection from the result of [`source_address`].
 pub(crate) async fn connect_from(
     source: Option<SocketAddr>,
@@ -124,6 +128,9 @@ pub(crate) async fn connect_from(
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
+    if let Err(e) = socket2::SockRef::from(&socket).set_tcp_mss(MAX_SEGMENT_BYTES) {
+        tracing::debug!(error = %e, "failed to limit the segment size for {to}: {e}");
+    }
     // The address may be gone, or still tentative. Any source is better than no connection.
     if let Some(source) = source
         && let Err(e) = socket.bind(source)
