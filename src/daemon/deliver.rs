@@ -17,10 +17,26 @@ use crate::progress::Backlog;
 use crate::raft::Raft;
 use crate::rpc::{PeerRequest, PeerResponse, Peers};
 use crate::seeded::{Bug, seeded};
-use crate::terms::{NodeId, NodeName, Term, TransitionKey};
+use crate::terms::{AgentName, NodeId, NodeName, Term, TransitionKey};
 
 /// The commands and results that this daemon has not delivered yet. Their age shows a degraded node.
 pub(super) static BACKLOG: Backlog = Backlog::new();
+
+/// Whether a service may wait for this command. Every node can use a fence device, wherever it is
+/// started, so a device is no reason to give up a node.
+fn is_for_service(command: &executor::Command) -> bool {
+    !matches!(command, executor::Command::Execute(it) if is_fence_agent(&it.agent))
+}
+
+/// Like [`is_for_service`], for a report.
+pub(super) fn is_about_service(report: &executor::Report) -> bool {
+    use executor::Report::{Pending, Result};
+    !matches!(report, Pending(it) | Result(it) if is_fence_agent(&it.agent))
+}
+
+fn is_fence_agent(agent: &AgentName) -> bool {
+    agent.class == "stonith"
+}
 
 /// Retry interval.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -134,6 +150,7 @@ pub(super) fn deliver_command(
         let why = format!("node {to} is offline: the command was not sent");
         return notifier.notify_not_executed(command.key().clone(), why);
     };
+    let is_for_service = is_for_service(&command);
     let request = PeerRequest::Execute {
         life: incarnation,
         command,
@@ -141,7 +158,7 @@ pub(super) fn deliver_command(
     };
     tokio::spawn(async move {
         let delivery = async {
-            let _undelivered = BACKLOG.command(to);
+            let _undelivered = is_for_service.then(|| BACKLOG.command(to));
             let mut rejections = 0;
             while highest_term.load(Ordering::Acquire) <= term.0 {
                 match notifier.peers.call(to, &request).await {
@@ -197,6 +214,25 @@ pub(super) fn send_once(peers: &Peers, to: NodeId, request: PeerRequest) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_commands_for_services_count_as_a_waiting_recovery() {
+        let start = |class| {
+            executor::Command::Execute(executor::OperationCommand {
+                term: Term(1),
+                key: crate::result_writer::cleanup_key(),
+                op: crate::terms::OpKey::new("rsc", "start", 0),
+                agent: AgentName::new(class, None, "agent"),
+                node: "h1".into(),
+                feature_set: String::new(),
+                params: Vec::new(),
+                pending: executor::PendingWriteMode::Report,
+                shutdown_lock: None,
+            })
+        };
+        assert!(is_for_service(&start("systemd")));
+        assert!(!is_for_service(&start("stonith")));
+    }
 
     #[test]
     fn rejects_command_for_earlier_incarnation() {

@@ -13,18 +13,27 @@ use crate::coordinator::ownership;
 use crate::executor::{self, Report};
 use crate::node::reports::{ReportIncarnation, ReportQueue};
 use crate::node::stop_rules::StopRules;
+use crate::progress::BacklogEntry;
 use crate::raft::{ClientWrite, Raft};
 use crate::terms::{NodeId, NodeName, TransitionKey};
 
-use super::deliver::CoordinatorNotifier;
+use super::deliver::{BACKLOG, CoordinatorNotifier, is_about_service};
 use super::supervisor::Supervisor;
 
 /// Re-exported for other modules that write results.
 pub(super) use crate::node::reports::flatten_transactions;
 
+/// Reports on their way to the writer task. Those about services are in the backlog meanwhile,
+/// because they may wait behind the result of a fence device, which is not.
+type Queued = (
+    ReportIncarnation,
+    Vec<Report>,
+    Option<BacklogEntry<'static>>,
+);
+
 /// Writes reports through Raft, one batch at a time.
 pub(super) struct ResultWriter {
-    reports: mpsc::UnboundedSender<(ReportIncarnation, Vec<Report>)>,
+    reports: mpsc::UnboundedSender<Queued>,
     /// Incremented whenever this node becomes isolated, which invalidates queued reports.
     isolations: watch::Sender<u64>,
     rules: watch::Sender<Option<Arc<StopRules>>>,
@@ -82,7 +91,8 @@ impl ResultWriter {
     /// of its pending operations.
     pub(super) fn write(&self, incarnation: Option<u64>, reports: Vec<Report>) {
         let generation = (*self.isolations.borrow(), incarnation);
-        let _ = self.reports.send((generation, reports));
+        let unwritten = (reports.iter().any(is_about_service)).then(|| BACKLOG.results());
+        let _ = self.reports.send((generation, reports, unwritten));
     }
 
     /// Discards queued reports because this node is isolated. The node reports its full history
@@ -114,17 +124,18 @@ pub(super) enum WriteResult {
 impl WriterTask {
     async fn write_all(
         self,
-        mut inbox: mpsc::UnboundedReceiver<(ReportIncarnation, Vec<Report>)>,
+        mut inbox: mpsc::UnboundedReceiver<Queued>,
         mut isolation_watch: watch::Receiver<u64>,
     ) {
         let mut waiting = ReportQueue::new(self.me, &self.name);
-        let mut burst = 0;
+        let (mut burst, mut has_service_report) = (0, false);
         loop {
             if waiting.is_empty() {
                 let idle_since = tokio::time::Instant::now();
-                let Some((generation, reports)) = inbox.recv().await else {
+                let Some((generation, reports, unwritten)) = inbox.recv().await else {
                     return;
                 };
+                has_service_report = unwritten.is_some();
                 self.notify_executor(waiting.enqueue(generation, reports))
                     .await;
                 burst = if idle_since.elapsed() < BURST_PAUSE {
@@ -139,7 +150,8 @@ impl WriterTask {
                 }
             }
             let generation = *isolation_watch.borrow_and_update();
-            while let Ok((generation, reports)) = inbox.try_recv() {
+            while let Ok((generation, reports, unwritten)) = inbox.try_recv() {
+                has_service_report |= unwritten.is_some();
                 self.notify_executor(waiting.enqueue(generation, reports))
                     .await;
             }
@@ -163,10 +175,12 @@ impl WriterTask {
             let targets = crate::node::guarded_targets(&cib, &command, &self.me.to_string());
             let (client, seq) = self.raft.next_write();
             let write = ClientWrite::cib(client, seq, command);
+            let unwritten = has_service_report.then(|| BACKLOG.results());
             let written = tokio::select! {
                 written = write_until_done(&self.raft, write) => written,
                 _ = isolation_watch.changed() => WriteResult::Abandoned,
             };
+            drop(unwritten);
             if let WriteResult::Rejected = written {
                 waiting.requeue_results(&mut batch);
                 for (key, why) in batch.unrecorded_actions() {
@@ -208,7 +222,6 @@ impl WriterTask {
 /// has quorum, because the cluster would then not know what runs where. Every retry resends the
 /// identical write, so it is applied only once.
 pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> WriteResult {
-    let _unwritten = super::deliver::BACKLOG.results();
     loop {
         match raft.write(write.clone()).await {
             Ok(response) => {

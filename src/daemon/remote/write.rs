@@ -153,6 +153,7 @@ impl ConnectionWriter {
         };
         let (client, seq) = self.raft.next_write();
         let write = ClientWrite::cib(client, seq, command.from(origin).at(wall_s()));
+        let _unwritten = crate::deliver::BACKLOG.results();
         tokio::select! {
             biased;
             written = result_writer::write_until_done(&self.raft, write) => written,
