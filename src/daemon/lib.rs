@@ -21,6 +21,7 @@ mod command;
 mod containers;
 mod deliver;
 mod diagnostics;
+mod duplicate;
 mod event_metrics;
 mod force_quorum;
 pub mod guard;

@@ -50,6 +50,11 @@ pub(super) fn guard_dir(paths: &Paths) -> Option<PathBuf> {
     create_subdirectory(paths, "guard")
 }
 
+/// The file with the boot id of a machine that is the copy of a running node.
+pub(super) fn duplicate_marker(paths: &Paths) -> Option<PathBuf> {
+    Some(create_subdirectory(paths, "node")?.join("duplicate"))
+}
+
 /// Identifies this boot of the machine, or this run of the container; 0 if unknown.
 pub(super) fn boot_id() -> u64 {
     let Ok(boot) = std::fs::read_to_string("/proc/sys/kernel/random/boot_id") else {

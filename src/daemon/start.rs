@@ -129,6 +129,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let paths = Paths::from_dir_or_env(options.dir.as_deref());
     let locked = super::identity_switch::lock_for_daemon(&paths);
     let _lock = locked.map_err(|(_, why)| anyhow::anyhow!(why))?;
+    super::duplicate::check(&paths)?;
     let config = Arc::new(NodeConfig::load(&paths)?);
     let timing = resolve_timing(&config, options.profile.as_deref())?;
     let (me, name) = (config.node, config.name.clone());
@@ -429,6 +430,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
 
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
+    let duplicate = super::duplicate::await_report(paths.clone(), presence.clone(), startup.boot);
     let failure = tokio::select! {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
@@ -438,6 +440,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         Ok(why) = tokio::spawn(raft.stopped()) => Some(format!("raft has stopped: {why}")),
         ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's main loop failed: {e}"))),
         Some(why) = failures.recv() => Some(why),
+        Ok(why) = tokio::spawn(duplicate) => Some(why),
     };
     if let Some(why) = failure {
         // Resources keep running until the next daemon takes over, or the guard stops them.

@@ -37,6 +37,8 @@ pub(super) enum LeaseRequest {
 pub(super) enum LeaseResponse {
     Grant(LeaderGrant),
     VoterResponse(VoterResponse),
+    /// The machine with this boot id is a second one that runs as the recipient.
+    Duplicate(u64),
 }
 
 impl LeaseRequest {
@@ -68,6 +70,10 @@ impl LeaseResponse {
                 from,
                 answer: response,
             },
+            Self::Duplicate(boot) => {
+                progress::record_duplicate(boot);
+                Event::Tick
+            }
         }
     }
 }
@@ -119,6 +125,13 @@ impl LeaseFrame for LeaseResponse {
             Self::VoterResponse(response) => {
                 Ok((PROTOBUF_FLAG, encode_response(response).encode_to_vec()))
             }
+            // Earlier releases see a response to no request, and ignore it.
+            Self::Duplicate(boot) => {
+                let notice = progress_wire::Response {
+                    duplicate_boot: *boot,
+                };
+                Ok((PROTOBUF_FLAG, notice.encode_to_vec()))
+            }
         }
     }
 
@@ -129,7 +142,11 @@ impl LeaseFrame for LeaseResponse {
 
     fn decode_protobuf(body: &[u8]) -> io::Result<Self> {
         let response = lease::Answer::decode(body).map_err(io::Error::other)?;
-        Ok(Self::VoterResponse(decode_response(response)))
+        let appended = progress_wire::Response::decode(body).map_err(io::Error::other)?;
+        Ok(match appended.duplicate_boot {
+            0 => Self::VoterResponse(decode_response(response)),
+            boot => Self::Duplicate(boot),
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use rustls::pki_types::ServerName;
 use tokio::sync::{mpsc, watch};
 
+use super::boots::{Admission, Boots, Heartbeat};
 use super::codec::{LeaseRequest, LeaseResponse};
 use super::lease_store::VoterRecordStore;
 use super::links::{self, LeaseListeners};
@@ -19,7 +20,7 @@ use super::progress::ProgressBoard;
 use super::quorum_lease::{VoterConfigId, VoterRecord};
 use super::tcp_probe;
 use super::timing::Timing;
-use super::types::{Effect, Event, LeaseSnapshot};
+use super::types::{Effect, Event, LeaseSnapshot, QuorumHeartbeat};
 use crate::clock::Mono;
 use crate::counts;
 use crate::process::describe_bind_error;
@@ -120,6 +121,11 @@ impl Handle {
     pub fn snapshot(&self) -> LeaseSnapshot {
         self.view.borrow().clone()
     }
+}
+
+/// Whether a voter has found that another machine ran as this node before this boot of it did.
+pub fn is_duplicate(presence: &Handle, boot: u64) -> bool {
+    presence.progress.is_duplicate(boot)
 }
 
 /// Starts the thread. Its effects arrive on the returned channel.
@@ -224,9 +230,10 @@ async fn run(
         addresses.get(&node).cloned().unwrap_or_default()
     };
     let mut probes: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
+    let mut boots: BTreeMap<NodeId, Boots> = BTreeMap::new();
     loop {
         let now = Mono::now();
-        let event = tokio::select! {
+        let mut event = tokio::select! {
             biased;
             event = events_in.recv() => match event {
                 Some(event) => event,
@@ -235,6 +242,16 @@ async fn run(
             () = tokio::time::sleep(machine.wake_at(now).wait_from(now)) => Event::Tick,
         };
         let now = Mono::now();
+        if let Event::Question(heartbeat) = &event
+            && !admit_boot(
+                boots.entry(heartbeat.node).or_default(),
+                heartbeat,
+                now,
+                &settings.timing,
+            )
+        {
+            event = Event::Tick;
+        }
         let term = settings.highest_term.load(Ordering::Acquire);
         if term > seen_term {
             seen_term = term;
@@ -303,6 +320,27 @@ async fn run(
             let _ = effects_out.send(effect);
         }
     }
+}
+
+/// Returns whether the state machine may see a heartbeat, and tells a duplicate that it is one.
+fn admit_boot(boots: &mut Boots, heartbeat: &QuorumHeartbeat, at: Mono, timing: &Timing) -> bool {
+    let (node, boot, number) = (
+        heartbeat.node,
+        heartbeat.word.startup.boot,
+        heartbeat.number,
+    );
+    let was_known = boots.is_duplicate(boot);
+    let admission = boots.admit(Heartbeat { boot, number, at }, timing);
+    if admission == Admission::Duplicate {
+        if !was_known {
+            tracing::error!(
+                peer = %node,
+                "two machines run as node {node}; the one that started later is refused: shut it down"
+            );
+        }
+        links::send_response(node, &LeaseResponse::Duplicate(boot));
+    }
+    admission == Admission::Accept
 }
 
 /// Updates the metrics for lease losses and for the margin left at each renewal.

@@ -9,6 +9,7 @@
 //! Side effects: none in the state machine; `driver` owns a thread, and `links` has its own
 //! listeners and connections.
 
+mod boots;
 mod codec;
 mod datagrams;
 mod driver;
@@ -23,7 +24,7 @@ mod tcp_probe;
 mod timing;
 mod types;
 
-pub use driver::{Handle, OVERLAP_MS, Settings, Tls, spawn};
+pub use driver::{Handle, OVERLAP_MS, Settings, Tls, is_duplicate, spawn};
 pub use lease_store::VoterRecordStore;
 pub use machine::{Machine, QUORUM_LEASE_LEVEL};
 pub(crate) use progress::{Progress, Report};

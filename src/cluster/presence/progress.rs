@@ -34,6 +34,8 @@ struct Reports {
     own: Option<Progress>,
     peers: BTreeMap<NodeId, Report>,
     excluded: BTreeSet<NodeId>,
+    /// The boots of this node that a voter has found to be duplicates.
+    duplicates: BTreeSet<u64>,
 }
 
 impl ProgressBoard {
@@ -68,6 +70,10 @@ impl ProgressBoard {
         self.reports().excluded.clone()
     }
 
+    pub(super) fn is_duplicate(&self, boot: u64) -> bool {
+        self.reports().duplicates.contains(&boot)
+    }
+
     /// Makes this board receive the reports that arrive on the current thread.
     pub(super) fn attach_to_thread(&self) {
         BOARD.with(|board| drop(board.set(self.clone())));
@@ -87,6 +93,15 @@ pub(super) fn record(from: NodeId, incarnation: u64, progress: Progress) {
                 first_heard_at: same.map_or(now, |it| it.first_heard_at),
             };
             peers.insert(from, report);
+        }
+    });
+}
+
+/// Records a voter's notice that a boot of this node is a duplicate.
+pub(super) fn record_duplicate(boot: u64) {
+    BOARD.with(|board| {
+        if let Some(board) = board.get() {
+            board.reports().duplicates.insert(boot);
         }
     });
 }
