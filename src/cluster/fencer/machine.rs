@@ -21,7 +21,8 @@ use super::types::{
 
 /// The clients ([`Request::client`]) that request fencing because a node is unresponsive.
 /// [`Event::Withdraw`] cancels only the operations of these clients.
-const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = [COORDINATOR_CLIENT, "two-node"];
+const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = [COORDINATOR_CLIENT, TWO_NODE_CLIENT];
+const TWO_NODE_CLIENT: &str = "two-node";
 const COORDINATOR_CLIENT: &str = "coordinator";
 
 /// Interval between ticks while a coordinator's operation is open, to detect a suspension.
@@ -49,6 +50,8 @@ pub struct Machine {
     pub(super) jobs: Jobs,
     operations: Vec<Operation>,
     pub(super) history: History,
+    /// When an operator on this node last fenced each node, unless it has been heard since.
+    fenced_by_operator: BTreeMap<NodeName, (Mono, Record)>,
     pub(super) tools: ToolRequests,
     next_op: u64,
     next_request_id: u64,
@@ -73,6 +76,7 @@ impl Machine {
             jobs: Jobs::for_incarnation(FencerIncarnation(incarnation)),
             operations: Vec::new(),
             history: History::default(),
+            fenced_by_operator: BTreeMap::new(),
             tools: ToolRequests::default(),
             next_op: 0,
             next_request_id: first_request_id(incarnation),
@@ -214,6 +218,7 @@ impl Machine {
                 }
             }
             Event::Restarted(node) => {
+                self.fenced_by_operator.remove(&node);
                 (self.operations.iter_mut())
                     .filter(|op| op.request.action.kills() && same_node(&op.request.target, &node))
                     .for_each(Operation::on_target_restarted);
@@ -281,9 +286,13 @@ impl Machine {
             return;
         }
         let same = |op: &&mut Operation| {
+            // The operator decides whether the node comes on again.
+            let is_covered = is_by_operator(&op.request)
+                && request.client == TWO_NODE_CLIENT
+                && op.request.action.kills();
             op.end.is_none()
                 && op.request.target == request.target
-                && op.request.action == request.action
+                && (op.request.action == request.action || is_covered)
         };
         let (target_incarnation, _) = self.jobs.sbd_slot(&request.target);
         if let Some(running) = self.operations.iter_mut().find(same) {
@@ -329,6 +338,7 @@ impl Machine {
     }
 
     fn withdraw(&mut self, now: Now, target: &NodeName, out: &mut StepOutput) {
+        self.fenced_by_operator.remove(target);
         self.jobs.cancel_power_query(target, out);
         for op in &mut self.operations {
             if same_node(&op.request.target, target)
@@ -342,6 +352,11 @@ impl Machine {
 
     /// Returns a successful operation that is recent enough to satisfy this request.
     fn recent_success(&self, now: Now, request: &Request) -> Option<Record> {
+        if request.client == TWO_NODE_CLIENT {
+            // The history does not show whether the target has restarted since.
+            let (at, record) = self.fenced_by_operator.get(&request.target)?;
+            return (now.mono.since(*at) < request.tolerance_ms).then(|| record.clone());
+        }
         let is_recent = |record: &Record| {
             let age = now.wall_ms - record.completed_ms.unwrap_or(0);
             u64::try_from(age).is_ok_and(|age| age < request.tolerance_ms)
@@ -582,6 +597,11 @@ impl Machine {
             let record = op.record(now);
             self.publish(record.clone(), out);
             self.follow_up_reboot(&op);
+            if is_by_operator(&op.request) && op.has_ended_known_incarnation() {
+                let fenced = (now.mono, record.clone());
+                self.fenced_by_operator
+                    .insert(record.target.clone(), fenced);
+            }
             let outcome = op.end.expect("only finished operations get here");
             let (node, operation) = (&op.request.target, &op.id);
             match &outcome.result {
@@ -680,6 +700,10 @@ fn outcome_for_late_request(request: &Request, outcome: &Outcome) -> Outcome {
 /// peer may still be running a device for an earlier incarnation, against another target.
 fn first_request_id(incarnation: u64) -> u64 {
     incarnation.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 12
+}
+
+fn is_by_operator(request: &Request) -> bool {
+    !UNRESPONSIVE_NODE_CLIENT.contains(&request.client.as_str())
 }
 
 fn same_node(a: &NodeName, b: &NodeName) -> bool {

@@ -280,6 +280,14 @@ impl Operation {
         self.has_target_restarted |= self.phase != Phase::Querying;
     }
 
+    /// Whether a device has fenced the target, which has not been seen to restart meanwhile.
+    pub(super) fn has_ended_known_incarnation(&self) -> bool {
+        let by_device = |end: &Outcome| end.result.is_ok() && self.delegate.is_some();
+        self.request.action.kills()
+            && !self.has_target_restarted
+            && self.end.as_ref().is_some_and(by_device)
+    }
+
     /// Merges an identical request for this incarnation of the target. The new requester needs a
     /// result, so an earlier withdrawal no longer applies.
     pub(super) fn merge_request(&mut self, request: Request, target_incarnation: u64) {

@@ -49,7 +49,7 @@ fn address_lease_ms(cib: &Cib, timing: &Timing) -> Option<u64> {
 /// Takeover state, which exists once the cluster level is 3 (ownership tracking) or higher.
 #[derive(Debug, Default)]
 pub(super) struct TakeoverState {
-    loss_ms: u64,
+    pub(super) loss_ms: u64,
     pub(super) planner: StopPlanner,
     /// The node's protection and its transient `maintenance` attribute. The current stop rules were
     /// computed from these two values and the configuration.

@@ -10,6 +10,9 @@ use crate::raft::{TwoNodePhase, TwoNodeRequest};
 use crate::terms::NodeId;
 use crate::xml::Element;
 
+/// How much longer than the loss timeout the peer may have been silent when its fencing is requested.
+const SILENCE_MARGIN_MS: u64 = 1_000;
+
 impl Machine {
     /// Continues the decision of the previous daemon in this boot to keep the resources running
     /// without a lease, until the peer responds. The peer cannot have taken them over without
@@ -58,13 +61,16 @@ impl Machine {
             peer_is_off: self.takeover.as_ref().is_some_and(|it| it.peer_is_off),
             late_ms: self.peer_overdue_ms,
         };
-        let request =
+        let mut request =
             match two_node::build_fence_request(&now.cib, &now.policy_input(), race, number) {
                 Ok(request) => request,
                 Err(why) => {
                     return effects.push(Effect::PeerFenced(number, Err(why.into()), false));
                 }
             };
+        // An operator's fencing counts if the peer has been silent since it ended.
+        let loss_ms = self.takeover.as_ref().map_or(0, |it| it.loss_ms);
+        request.tolerance_ms = loss_ms + self.peer_overdue_ms + SILENCE_MARGIN_MS;
         // Configure the fencer with this node as its only peer, because no other node can run the
         // device. Configure no watchdogs, because watchdog fencing does not apply in two-node mode.
         let me = [self.settings.name.clone()].into_iter().collect();

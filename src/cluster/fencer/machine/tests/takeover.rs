@@ -456,3 +456,39 @@ fn lost_cancellation_is_repeated() {
     (1..=5).for_each(|s| net.advance_to(s * 1_000));
     assert_eq!(net.log(), CANCELLED);
 }
+
+#[test]
+fn fencing_by_an_operator_counts_in_two_node_mode() {
+    let log_after = |is_running: bool, restarts: bool, gap_ms: u64| {
+        let mut net = cluster();
+        net.configure(&["h1"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
+        net.fence("h1", "h3", Action::Off);
+        if !is_running {
+            net.finish_run(0);
+        }
+        if restarts {
+            net.send_event("h1", Event::Restarted("h3".into()));
+        }
+        net.advance_to(net.ms + gap_ms);
+        net.log();
+        let own = Request {
+            term: None,
+            action: Action::Reboot,
+            client: "two-node".into(),
+            tolerance_ms: 6_000,
+            ..request("h3")
+        };
+        net.fence_with("h1", own);
+        if is_running {
+            net.finish_run(0);
+        }
+        net.log()
+    };
+    assert_eq!(log_after(false, false, 5_000), "h1: done h3 by h1");
+    assert_eq!(
+        log_after(true, false, 5_000),
+        "h1: done h3 by h1; h1: done h3 by h1"
+    );
+    assert_eq!(log_after(false, true, 5_000), "h1: f reboot h3");
+    assert_eq!(log_after(false, false, 7_000), "h1: f reboot h3");
+}
