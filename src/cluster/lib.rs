@@ -13,6 +13,8 @@ pub mod sbd;
 
 mod link;
 
+pub mod lifecycle;
+
 pub mod raft;
 
 mod op_digest;

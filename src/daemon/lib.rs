@@ -7,8 +7,8 @@
 //! Side effects: any, through the other modules. It contains no decision logic.
 
 use systole_cluster::{
-    agents, alerts, attributes, coordinator, executor, fencer, node, presence, progress, raft, rpc,
-    sbd,
+    agents, alerts, attributes, coordinator, executor, fencer, lifecycle, node, presence, progress,
+    raft, rpc, sbd,
 };
 use systole_core::{cib, graph, policy, seeded, terms, xml};
 use systole_host::{clock, counts, files, process};

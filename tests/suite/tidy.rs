@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 37] = [
+const ORDER: [&str; 38] = [
     "seeded",
     "terms",
     "xml",
@@ -29,6 +29,7 @@ const ORDER: [&str; 37] = [
     "in_process",
     "agents",
     "link",
+    "lifecycle",
     "raft",
     "op_digest",
     "degradation",
@@ -106,7 +107,7 @@ const FRONT_ENDS: [&str; 2] = ["cmd", "tools"];
 const LARGEST_CYCLE: usize = 6;
 
 /// Modules that use no clock, file, network, process or random number. Their tests are exempt.
-const PURE: [&str; 12] = [
+const PURE: [&str; 13] = [
     "blocks",
     "terms",
     "wire",
@@ -116,6 +117,7 @@ const PURE: [&str; 12] = [
     "graph",
     "policy",
     "simulate",
+    "lifecycle",
     "node",
     "cli/import",
     "cli/watch",

@@ -22,6 +22,7 @@ use crate::cib::status::attribute;
 use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, CONNECTION, NodeIdentity, PROBE_ALL};
 use crate::cib::{Cib, Command};
 use crate::graph::{Action, NodeRef};
+pub(super) use crate::lifecycle::has_requested_shutdown;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName};
 use crate::xml::Element;
@@ -195,16 +196,6 @@ pub(super) fn matches_desired(
             !s.get("in_ccm").is_some_and(is_set) && !s.get("crmd").is_some_and(is_set)
         }),
     }
-}
-
-/// Whether this incarnation has requested a shutdown. `expected="down"` is not evidence of such a
-/// request: the previous incarnation's shutdown may be recorded after the current incarnation has
-/// joined.
-pub(super) fn has_requested_shutdown(state: &Element) -> bool {
-    let transient = state.children_named("transient_attributes");
-    let sets = transient.flat_map(|all| all.children_named("instance_attributes"));
-    let mut pairs = sets.flat_map(|set| set.children_named("nvpair"));
-    pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
 }
 
 /// Returns the write that deletes a shutdown request of another incarnation than `current`, if the

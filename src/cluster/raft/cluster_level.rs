@@ -63,6 +63,11 @@ impl State {
     }
 }
 
+/// Whether the cluster level allows lifecycle transitions.
+pub fn has_lifecycle(state: &State) -> bool {
+    state.level().0 >= crate::lifecycle::LEVEL
+}
+
 /// Applies a level upgrade. The entry lists the level that each member supports. The upgrade is
 /// rejected if a member has joined since the leader collected that list.
 pub(super) fn apply_level_upgrade(

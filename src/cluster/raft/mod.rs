@@ -49,6 +49,7 @@ mod state;
 mod store;
 mod store_health;
 mod tasks;
+mod transitions;
 #[doc(hidden)]
 pub mod two_node;
 mod two_node_driver;
@@ -63,14 +64,15 @@ mod tests;
 
 pub use addresses::validate_node_addresses;
 pub use changed_objects::{AffectedObject, ObjectChangeKind};
-pub use cluster_level::LevelUpgradeStatus;
+pub use cluster_level::{LevelUpgradeStatus, has_lifecycle};
 pub use confirmed_commit::UnconfirmedChange;
 pub use handle::{ChangeStream, Config, Raft};
 pub use history::{History, HistoryEntry};
 #[doc(hidden)]
 pub use ownership::EXECUTOR_CLIENTS;
-pub use state::State;
+pub use state::{State, voting_members};
 pub use store::{Identity, Store};
+pub use transitions::{propose_transition, remove_vote};
 pub use two_node::Phase as TwoNodePhase;
 pub use two_node_driver::{PeerLoss, TwoNodeRequest};
 pub(crate) use two_node_driver::{PeerVerdict, STALLED_DISK_MS};

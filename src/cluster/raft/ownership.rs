@@ -1,13 +1,16 @@
-//! Write protection for the ownership record, the `<ownership>` element of the status section.
+//! Write protection for the ownership record, the `<ownership>` element of the status section, and
+//! for the lifecycle record beside it.
 //!
 //! The record says where resources may be active. Only the coordinator and the executors may change
 //! it. The coordinator's writes are recognized by the term that they carry. The checks run when a
 //! write is applied, because the effect of an XPath or a patch depends on the state at that point
 //! of the log.
 
+use super::cluster_level::has_lifecycle;
 use super::state::State;
 use super::types::{ClientWrite, Level, WriteBody};
 use crate::cib::Cib;
+use crate::lifecycle;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
@@ -27,16 +30,19 @@ pub(super) fn is_trusted(write: &ClientWrite) -> bool {
         || matches!(&write.body, WriteBody::Cib(it) if EXECUTOR_CLIENTS.contains(&it.origin.client.as_str()))
 }
 
-fn records(cib: &Cib) -> impl Iterator<Item = &Element> {
+fn records<'a>(cib: &'a Cib, tag: &'a str) -> impl Iterator<Item = &'a Element> {
     let status = cib.status().into_iter();
-    status.flat_map(|status| status.children_named("ownership"))
+    status.flat_map(move |status| status.children_named(tag))
 }
 
-/// Returns whether the record differs between two versions of the CIB.
-pub(super) fn has_record_changed(before: &Cib, after: &Cib) -> bool {
-    let mut pairs = records(before).zip(records(after));
-    records(before).count() != records(after).count()
-        || pairs.any(|(old, new)| !old.ptr_eq(new) && old != new)
+/// Returns whether a protected record differs from that in an earlier CIB.
+pub(super) fn has_record_changed(before: &Cib, state: &State) -> bool {
+    let differs = |tag| {
+        let mut pairs = records(before, tag).zip(records(&state.cib, tag));
+        records(before, tag).count() != records(&state.cib, tag).count()
+            || pairs.any(|(old, new)| !old.ptr_eq(new) && old != new)
+    };
+    differs("ownership") || has_lifecycle(state) && differs(lifecycle::RECORD_TAG)
 }
 
 impl State {
@@ -55,7 +61,8 @@ impl State {
     /// Returns whether the record has an entry for the node, even if it is not enforced yet.
     pub(super) fn has_ownership_entry(&self, node: NodeId) -> bool {
         let id = node.to_string();
-        let mut owners = records(&self.cib).flat_map(|record| record.children_named("owner"));
+        let mut owners =
+            records(&self.cib, "ownership").flat_map(|record| record.children_named("owner"));
         owners.any(|owner| owner.get("node-id") == Some(&id))
     }
 }

@@ -4,14 +4,14 @@
 //! Rejection messages are part of that state, because `dedup.rs` caches them and snapshots store
 //! them. Rewording one would make the state differ between releases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
 
 use super::addresses;
 use super::changed_objects::AffectedObject;
-use super::cluster_level;
+use super::cluster_level::{self, has_lifecycle};
 use super::confirmed_commit::{CONFIRM_TIMEOUT_RANGE_S, UnconfirmedChange};
 use super::credentials;
 use super::dedup::Dedup;
@@ -24,6 +24,7 @@ use super::types::{
     Outcome, TokenRecord, WriteBody, WriteResponse,
 };
 use crate::cib::{self, Cib, Command, Origin, Patch};
+use crate::lifecycle::{Entry, Rejection, Transition, VoteRemoval};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{CrmExit, NodeId, NodeName, Term};
 use crate::xml::{Element, write::compact};
@@ -107,11 +108,18 @@ pub(crate) fn apply(
                 format!("the write is from term {write_term}, but the current term is {term}");
             (rejected_outcome(CrmExit::OLD, message), None)
         }
+        WriteBody::Cib(command)
+            if has_lifecycle(state)
+                && ownership::is_trusted(&write)
+                && let Some(entry) = Entry::read(command) =>
+        {
+            apply_transition(state, entry)
+        }
         WriteBody::Cib(command) => apply_cib(state, command),
         WriteBody::Cluster(change) => apply_cluster(state, change),
     };
     if let Some(rollback) = rollback
-        && ownership::has_record_changed(&before, &state.cib)
+        && ownership::has_record_changed(&before, state)
     {
         *state = rollback;
         (outcome, patch) = (
@@ -131,6 +139,32 @@ pub(crate) fn apply(
         members_changed: !Arc::ptr_eq(&members, &state.members),
     };
     (response, Some(change))
+}
+
+/// Applies a lifecycle transition if its precondition holds.
+fn apply_transition(
+    state: &mut State,
+    entry: Result<Entry<'_>, Rejection>,
+) -> (Outcome, Option<Patch>) {
+    let voters = voting_members(state);
+    let resolved = entry.and_then(|it| Ok((it.resolve(&state.cib, &voters)?, it.transition)));
+    match resolved {
+        Ok((command, Transition::RemoveVote { node, removal, .. })) => {
+            let before = state.cib.clone();
+            let change = membership_change(node, removal, command.time_s);
+            let (outcome, _) = apply_cluster(state, &change);
+            if outcome.message().is_none() {
+                apply_cib(state, &command);
+            }
+            let patch = cib::patch::diff(before.root(), state.cib.root());
+            (outcome, Some(patch).filter(|it| !it.changes.is_empty()))
+        }
+        Ok((command, _)) => apply_cib(state, &command),
+        Err(why @ Rejection::VotersChanged) => {
+            (rejected_outcome(CrmExit::OLD, why.to_string()), None)
+        }
+        Err(why) => (rejected_outcome(CrmExit::UNSAFE, why.to_string()), None),
+    }
 }
 
 fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<Patch>) {
@@ -305,6 +339,23 @@ fn resolve_unconfirmed(
         }
     }
     last
+}
+
+/// Returns the members whose role has a vote.
+pub fn voting_members(state: &State) -> BTreeSet<NodeId> {
+    let voters = state.members.values().filter(|it| it.role.votes());
+    voters.map(|it| it.id).collect()
+}
+
+/// Returns the unconditional change that removes a vote.
+pub(super) fn membership_change(id: NodeId, removal: VoteRemoval, now_s: i64) -> ClusterChange {
+    match removal {
+        VoteRemoval::Demote => ClusterChange::SetRole {
+            id,
+            role: MemberRole::Learner,
+        },
+        VoteRemoval::Remove => ClusterChange::Remove { id, now_s },
+    }
 }
 
 fn count_voters(state: &State) -> usize {

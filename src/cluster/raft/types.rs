@@ -365,7 +365,7 @@ impl Level {
     /// policy. The encoding on disk is that of [`Self::PROTOBUF`].
     pub const OWNERSHIP: Self = Self(3);
     /// The highest level that this release supports.
-    pub const MAX_SUPPORTED: Self = Self::OWNERSHIP;
+    pub const MAX_SUPPORTED: Self = Self(crate::lifecycle::LEVEL);
 
     /// Returns whether this is the initial level, which serialization omits. Takes a reference
     /// because serde requires one.

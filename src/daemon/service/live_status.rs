@@ -94,6 +94,9 @@ fn reject_status_write(command: &Command) -> Result<(), Failure> {
             "only the cluster can change the ownership record; to release the resources of a \
              node that is powered off, run `crm node clearstate NODE`",
         ),
+        crate::lifecycle::RECORD_TAG if command.op.writes() => {
+            Some("only the cluster can change the lifecycle record")
+        }
         "status" if command.op == Op::Replace => Some(
             "the status section of a running cluster cannot be replaced; to rebuild it from the \
              nodes, run `crm resource refresh`",

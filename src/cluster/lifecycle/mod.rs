@@ -1,0 +1,51 @@
+//! Transitions of a node's lifecycle that the Raft log orders, from cluster level 4: the departure
+//! of a voter, an operator's fencing, and the removal of a vote. See `docs/design/lifecycle.md`.
+//!
+//! Inputs: a [`Transition`], the CIB and the voters at its position in the log.
+//! Outputs: the next [`Record`], or a `Rejection`.
+//! Side effects: none.
+//!
+//! Every node must compute the same result, so a change to a precondition or to a rejection's text
+//! needs a new cluster level.
+
+mod record;
+mod transition;
+
+pub use record::{FencingRequest, Proof, Record};
+pub(crate) use transition::{Entry, Rejection};
+pub use transition::{Transition, VoteRemoval};
+
+use crate::cib::Cib;
+use crate::cib::status::node_state::NodeState;
+use crate::terms::NodeId;
+use crate::xml::Element;
+
+/// The cluster level from which the log accepts transitions.
+pub const LEVEL: u32 = 4;
+
+/// The tag of the record in the status section.
+pub const RECORD_TAG: &str = "lifecycle";
+
+fn node_state(cib: &Cib, node: NodeId) -> Option<&Element> {
+    cib.status()?.child_by_id("node_state", &node.to_string())
+}
+
+/// Returns the incarnation that has joined last.
+pub fn joined_incarnation(cib: &Cib, node: NodeId) -> Option<u64> {
+    node_state(cib, node)?.get("incarnation")?.parse().ok()
+}
+
+/// Whether a node is online, and its shutdown has not been approved.
+fn is_in_service(state: &Element) -> bool {
+    NodeState::read(state).is_active() && state.get("expected") != Some("down")
+}
+
+/// Whether this incarnation has requested a shutdown. `expected="down"` is not evidence of such a
+/// request: the previous incarnation's shutdown may be recorded after the current incarnation has
+/// joined.
+pub fn has_requested_shutdown(state: &Element) -> bool {
+    let transient = state.children_named("transient_attributes");
+    let sets = transient.flat_map(|all| all.children_named("instance_attributes"));
+    let mut pairs = sets.flat_map(|set| set.children_named("nvpair"));
+    pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
+}
