@@ -12,12 +12,20 @@ use super::{
 use crate::cib;
 use crate::clock;
 use crate::counts;
+use crate::lifecycle::VoteRemoval;
 use crate::raft::{
-    ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State, WriteBody,
+    self, ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State, WriteBody,
     WriteResponse,
 };
 use crate::terms::{CrmExit, NodeId, NodeName};
 use crate::xml::{Element, write::compact};
+
+fn to_admin_response(response: &WriteResponse) -> AdminResponse {
+    match response.outcome.message() {
+        None => AdminResponse::Done,
+        Some(message) => AdminResponse::failed(response.outcome.exit(), message),
+    }
+}
 
 /// The handler for common admin requests.
 #[derive(Clone)]
@@ -229,30 +237,33 @@ impl CommonAdminHandler {
     }
 
     async fn change_cluster(&self, change: ClusterChange) -> Result<AdminResponse, Error> {
-        let response = self.raft.change(change).await?;
-        Ok(match response.outcome.message() {
-            None => AdminResponse::Done,
-            Some(message) => AdminResponse::failed(response.outcome.exit(), message),
-        })
+        Ok(to_admin_response(&self.raft.change(change).await?))
     }
 
     async fn remove_member(&self, node: &str) -> Result<AdminResponse, Error> {
-        let state = self.raft.barrier().await?;
-        let id = find_member(&state, node)?;
-        self.check_majority_without(&state, id).await?;
-        let now_s = clock::wall_s();
-        self.change_cluster(ClusterChange::Remove { id, now_s })
-            .await
+        self.remove_vote(node, VoteRemoval::Remove).await
     }
 
     async fn set_role(&self, node: &str, role: MemberRole) -> Result<AdminResponse, Error> {
-        let state = self.raft.barrier().await?;
-        let id = find_member(&state, node)?;
         if !role.votes() {
-            self.check_majority_without(&state, id).await?;
+            return self.remove_vote(node, VoteRemoval::Demote).await;
         }
+        let id = find_member(&*self.raft.barrier().await?, node)?;
         self.change_cluster(ClusterChange::SetRole { id, role })
             .await
+    }
+
+    /// Checks that quorum survives, and checks again if another change of the voters comes first.
+    async fn remove_vote(&self, node: &str, removal: VoteRemoval) -> Result<AdminResponse, Error> {
+        loop {
+            let state = self.raft.barrier().await?;
+            let id = find_member(&state, node)?;
+            self.check_majority_without(&state, id).await?;
+            let response = raft::remove_vote(&self.raft, &state, id, removal).await?;
+            if response.outcome.exit() != CrmExit::OLD {
+                return Ok(to_admin_response(&response));
+            }
+        }
     }
 
     async fn check_majority_without(&self, state: &State, id: NodeId) -> Result<(), Error> {
