@@ -23,6 +23,7 @@ use crate::terms::{
 };
 
 mod backoff;
+mod cold_start;
 mod degraded;
 mod dispatch;
 mod failure;

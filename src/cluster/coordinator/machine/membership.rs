@@ -390,10 +390,11 @@ impl CoordinatorMachine {
         if self.awaits_all_peers() {
             return;
         }
+        self.await_booting_members(effects);
         let grace_elapsed = self.startup_grace_deadline().is_none_or(|end| now >= end);
         let (cluster_proof, cib) = (self.loss_proof(), self.cib.clone());
         for (id, name) in self.members.clone() {
-            let Some(peer) = self.peers.get(&id).copied() else {
+            let Some(peer) = self.liveness_of(id) else {
                 continue;
             };
             if let PeerLiveness::Alive { incarnation } = peer
@@ -407,10 +408,7 @@ impl CoordinatorMachine {
             let proof = join::node_loss_proof(cluster_proof, expiry_policy);
             let desired = join::desired_membership(peer, state, proof, grace_elapsed);
             // The fencing may lock the node out, which the CIB shows only after the write.
-            let in_progress = self.writes.values().any(|purpose| {
-                matches!(purpose, WritePurpose::Membership(it) | WritePurpose::Fenced(it, _) if *it == id)
-            });
-            if in_progress
+            if self.is_writing_membership(id)
                 || desired == DesiredMembership::Offline
                     && self.apply_late_fencing(now, id, effects)
             {
@@ -421,6 +419,7 @@ impl CoordinatorMachine {
                     (peer, desired)
                     && let Some(command) = (self.missing_boot_id_command(id))
                         .or_else(|| join::stale_shutdown_command(state?, incarnation))
+                        .or_else(|| cold_start::arrival_command(state?))
                 {
                     self.write(WritePurpose::Membership(id), command, effects);
                 }
@@ -486,6 +485,12 @@ impl CoordinatorMachine {
                 self.abort(Abort::restart(text), name.as_str(), effects);
             }
         }
+    }
+
+    pub(super) fn is_writing_membership(&self, id: NodeId) -> bool {
+        self.writes.values().any(|purpose| {
+            matches!(purpose, WritePurpose::Membership(it) | WritePurpose::Fenced(it, _) if *it == id)
+        })
     }
 
     /// Returns the incarnation recorded in a node's `node_state`.
@@ -630,7 +635,7 @@ impl CoordinatorMachine {
     }
 
     pub(super) fn has_unseen_member(&self) -> bool {
-        self.members.keys().any(|id| match self.peers.get(id) {
+        self.members.keys().any(|id| match self.liveness_of(*id) {
             Some(PeerLiveness::Silent { heard: false }) => {
                 join::state_of(&self.cib, *id).is_none_or(|s| s.get("expected") != Some("down"))
             }
@@ -642,7 +647,7 @@ impl CoordinatorMachine {
     /// period.
     pub(super) fn all_member_states_known(&self, now: Mono) -> bool {
         let grace_over = self.startup_grace_deadline().is_none_or(|end| now >= end);
-        self.members.keys().all(|id| match self.peers.get(id) {
+        self.members.keys().all(|id| match self.liveness_of(*id) {
             None => false,
             Some(PeerLiveness::Silent { heard: false }) => grace_over || !self.has_unseen_member(),
             // Wait unless the node shut down cleanly: the policy engine would fence a node whose

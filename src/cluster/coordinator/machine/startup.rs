@@ -25,7 +25,7 @@ impl Startup {
     }
 
     /// Whether the node has stayed up since this `node_state` was written.
-    fn has_stayed_up(self, state: &Element) -> bool {
+    pub(super) fn has_stayed_up(self, state: &Element) -> bool {
         self.resumed
             && !self.has_rebooted(state)
             && state.get("expected") != Some("down")
@@ -34,7 +34,7 @@ impl Startup {
 }
 
 impl CoordinatorMachine {
-    fn startup_of(&self, id: NodeId) -> Startup {
+    pub(super) fn startup_of(&self, id: NodeId) -> Startup {
         self.startups.get(&id).copied().unwrap_or_default()
     }
 
@@ -86,7 +86,10 @@ impl CoordinatorMachine {
             );
             commands.push(Command::modify("status", state));
         }
-        if self.cluster_was_down() {
+        // Another site may hold the tickets by now. They are still in the CIB only because the whole
+        // status section is persisted.
+        let tickets = self.cib.status().and_then(|status| status.child("tickets"));
+        if tickets.is_some_and(Element::has_children) && self.is_cold_start() {
             commands.push(Command::delete_xpath("/cib/status/tickets"));
         }
         commands
@@ -101,34 +104,5 @@ impl CoordinatorMachine {
         let state = Element::new("node_state").with("id", id.to_string());
         (recorded != Some(&boot.to_string()))
             .then(|| Command::modify("status", state.with(BOOT_ID_ATTRIBUTE, boot.to_string())))
-    }
-
-    fn has_tickets(&self) -> bool {
-        let tickets = self.cib.status().and_then(|status| status.child("tickets"));
-        tickets.is_some_and(Element::has_children)
-    }
-
-    /// Whether joins must wait until the state of every member is known. The whole cluster may
-    /// appear to have been down, but a member whose state is still unknown may have stayed up.
-    pub(super) fn awaits_all_peers(&self) -> bool {
-        self.cluster_was_down() && !self.members.keys().all(|id| self.peers.contains_key(id))
-    }
-
-    /// Whether the CIB has tickets and the whole cluster was down (no member stayed up). Another
-    /// site may hold the tickets by now, so they must be dropped. The tickets are still in the CIB
-    /// only because the whole status section is persisted.
-    fn cluster_was_down(&self) -> bool {
-        let stayed_up = |(id, peer): (&NodeId, &PeerLiveness)| {
-            let (PeerLiveness::Alive { incarnation }, Some(state)) =
-                (peer, join::state_of(&self.cib, *id))
-            else {
-                return false;
-            };
-            let startup = self.startup_of(*id);
-            state.get("incarnation") == Some(incarnation.to_string().as_str())
-                || startup.boot == 0
-                || startup.has_stayed_up(state)
-        };
-        self.has_tickets() && !self.peers.iter().any(stayed_up)
     }
 }

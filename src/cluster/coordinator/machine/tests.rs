@@ -10,6 +10,7 @@ use crate::terms::{AgentName, Disks, ExecStatus, OcfExit, OpKey};
 use crate::xml::Element;
 
 mod authority;
+mod cold_start;
 mod failures;
 mod foreign_operations;
 mod incarnations;

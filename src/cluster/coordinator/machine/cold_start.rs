@@ -1,0 +1,86 @@
+//! The start of a cluster in which no member has stayed up, as after a power failure.
+//!
+//! A member that is missing then may only be booting slowly, so it is not fenced within
+//! `dc-deadtime`. The first leader marks it in its `node_state`, because the next one cannot tell a
+//! cold start from the loss of a node, which must not wait.
+
+use super::*;
+use crate::xml::Element;
+
+const AWAITED_ATTRIBUTE: &str = "awaited";
+
+fn is_awaited(state: &Element) -> bool {
+    state.get(AWAITED_ATTRIBUTE) == Some("true")
+}
+
+fn awaited_command(id: &str, is_awaited: bool) -> Command {
+    let value = if is_awaited { "true" } else { "" };
+    let state = Element::new("node_state").with("id", id);
+    Command::modify("status", state.with(AWAITED_ATTRIBUTE, value))
+}
+
+/// Returns the write that removes the mark from a member that is online.
+pub(super) fn arrival_command(state: &Element) -> Option<Command> {
+    is_awaited(state)
+        .then_some(state.id()?)
+        .map(|id| awaited_command(id, false))
+}
+
+impl CoordinatorMachine {
+    /// Whether no member is known to have stayed up. That ends with the first recorded join.
+    pub(super) fn is_cold_start(&self) -> bool {
+        let stayed_up = |(id, peer): (&NodeId, &PeerLiveness)| {
+            let PeerLiveness::Alive { incarnation } = peer else {
+                return false;
+            };
+            let startup = self.startup_of(*id);
+            startup.boot == 0
+                || join::state_of(&self.cib, *id).is_some_and(|state| {
+                    state.get("incarnation") == Some(incarnation.to_string().as_str())
+                        || startup.has_stayed_up(state)
+                })
+        };
+        !self.peers.iter().any(stayed_up)
+    }
+
+    /// Whether joins must wait, because a member whose state is still unknown may have stayed up.
+    pub(super) fn awaits_all_peers(&self) -> bool {
+        !self.members.keys().all(|id| self.peers.contains_key(id)) && self.is_cold_start()
+    }
+
+    /// Marks the members that a cold start finds missing.
+    pub(super) fn await_booting_members(&mut self, effects: &mut Vec<Effect>) {
+        if !self.is_cold_start() || self.loss_proof() != LossProof::Fencing {
+            return;
+        }
+        for (id, name) in self.members.clone() {
+            let is_unheard = matches!(
+                self.peers.get(&id),
+                Some(
+                    PeerLiveness::Suspect { heard: false } | PeerLiveness::Silent { heard: false }
+                )
+            );
+            let is_unmarked = join::state_of(&self.cib, id)
+                .is_some_and(|state| state.get("expected") != Some("down") && !is_awaited(state));
+            if is_unheard && is_unmarked && !self.is_writing_membership(id) {
+                effects.push(Effect::Say(format!(
+                    "the cluster is starting: waiting for {name} until dc-deadtime has passed"
+                )));
+                let command = awaited_command(&id.to_string(), true);
+                self.write(WritePurpose::Membership(id), command, effects);
+            }
+        }
+    }
+
+    /// Returns a member's state. The end of its old lease says nothing about a node that is booting.
+    pub(super) fn liveness_of(&self, id: NodeId) -> Option<PeerLiveness> {
+        let peer = *self.peers.get(&id)?;
+        let is_booting = peer == PeerLiveness::Expired
+            && join::state_of(&self.cib, id).is_some_and(is_awaited)
+            && self.loss_proof() == LossProof::Fencing;
+        Some(match is_booting {
+            true => PeerLiveness::Silent { heard: false },
+            false => peer,
+        })
+    }
+}
