@@ -323,7 +323,7 @@ impl Router {
         use fencer::driver::FencerOutput;
         match out {
             FencerOutput::Send(name, message) => self.send_to_fencer(name, message),
-            FencerOutput::Done(request, _, outcome) => {
+            FencerOutput::Done(request, op, outcome) => {
                 let waiting = self
                     .shared
                     .waiting
@@ -331,7 +331,7 @@ impl Router {
                     .expect("lock is not poisoned")
                     .remove(&request.tag);
                 if let Some(waiting) = waiting {
-                    let _ = waiting.send(outcome.result);
+                    let _ = waiting.send((op, outcome));
                     return;
                 }
                 self.step(Event::Fenced(request, outcome)).await;
@@ -390,6 +390,9 @@ impl Router {
         if level > self.announced_level {
             self.announced_level = level;
             self.presence.send(presence::Event::Level(level)).await;
+        }
+        if level >= crate::lifecycle::LEVEL {
+            self.node.use_lifecycle();
         }
         if level >= Level::OWNERSHIP.0
             && let Some(renewals) = self.renewals.take()

@@ -5,6 +5,7 @@ mod admission;
 mod agent_output;
 mod calls;
 pub(super) mod cleanup;
+pub(super) mod fencing;
 pub(super) mod live_status;
 mod members;
 pub(super) mod metrics;
@@ -17,7 +18,6 @@ mod web_sessions;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use tokio::sync::mpsc;
 
@@ -25,7 +25,6 @@ use super::deliver;
 use super::outcome::Failure;
 use super::report_part;
 use super::shared::{RouterRequest, SharedState};
-use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib, Command};
 use crate::raft::Raft;
 use crate::rpc::{
@@ -117,7 +116,7 @@ impl PeerService for Service {
                     .await;
                 PeerResponse::Done
             }
-            PeerRequest::Fence(request) => match self.fence(request).await {
+            PeerRequest::Fence(request) => match self.fence_from_here(request).await {
                 Ok(()) => PeerResponse::Done,
                 Err(why) => PeerResponse::Refused(why.to_string()),
             },
@@ -339,31 +338,7 @@ impl Service {
                 Ok(AdminResponse::Done)
             }
             (None, AdminRequest::Confirm { node }) => {
-                let remote = self.find_lost_remote(&node)?;
-                if let Some(target) = remote {
-                    let command = fencer::Command::Confirm {
-                        target,
-                        client: caller.user,
-                    };
-                    let command = fencer::Event::Command(Box::new(command));
-                    self.fencer.send(command).await;
-                    return Ok(AdminResponse::Done);
-                }
-                let id = self.resolve_member(&node)?;
-                if self.raft.two_node().is_some_and(|now| now.peer == id) {
-                    let done = self.raft.confirm_peer_down(id, &caller.user);
-                    done.map_err(|why| (CrmExit::UNSAFE, format!("`{node}`: {why}")))?;
-                } else {
-                    self.check_manual_confirmation(&node, id).await?;
-                }
-                let target = self.member_name(id);
-                let command = fencer::Command::Confirm {
-                    target,
-                    client: caller.user,
-                };
-                self.fencer
-                    .send(fencer::Event::Command(Box::new(command)))
-                    .await;
+                self.confirm_down(&node, caller.user).await?;
                 Ok(AdminResponse::Done)
             }
             (None, AdminRequest::Explain { object, .. }) => Err((
@@ -487,83 +462,5 @@ impl Service {
 
     pub(super) fn member_name(&self, id: NodeId) -> NodeName {
         NodeName::from(super::route::member_name(&self.raft.local().members, id))
-    }
-
-    /// Returns the remote node with this name, if any. Fails if the remote node is connected,
-    /// because an operator must not confirm a connected node as fenced.
-    fn find_lost_remote(&self, name: &str) -> Result<Option<NodeName>, Failure> {
-        let cib = self.local_cib();
-        let remotes = super::remote::remote_node_hosts(&cib);
-        let Some((node, host)) = remotes.into_iter().find(|(node, _)| node.as_str() == name) else {
-            return Ok(None);
-        };
-        let states = NodeState::all(&cib);
-        let is_up = |host: &NodeName| {
-            let mut states = states.iter();
-            states.any(|state| state.name == host.as_str() && state.is_active())
-        };
-        match host.filter(is_up) {
-            None => Ok(Some(node)),
-            Some(host) => Err((
-                CrmExit::UNSAFE,
-                format!(
-                    "`{node}` is up ({host} is connected to it), so it cannot be confirmed as \
-                     powered off: power it off first, or fence it (`stonith_admin --fence {node}`)"
-                ),
-            )),
-        }
-    }
-
-    /// Rejects a manual fencing confirmation for a node that is up: its resources would be started
-    /// a second time.
-    async fn check_manual_confirmation(&self, node: &str, id: NodeId) -> Result<(), Failure> {
-        let cib = self.local_cib();
-        let states = NodeState::all(&cib);
-        let active = states
-            .iter()
-            .any(|state| state.id == id.to_string() && state.is_active());
-        // Without fencing, a node that the CIB shows as active may be down. If a lost node keeps
-        // its resources, it stays active until an operator confirms that it is powered off.
-        let fences = crate::clock::effective_options(&cib).fencing_enabled();
-        let is_up = active && (fences || self.raft.responds(id).await);
-        if id == self.me || is_up {
-            let why = format!(
-                "`{node}` is up, so it cannot be confirmed as powered off: its resources would \
-                 also be started elsewhere; power it off first, or fence it (`crm node fence \
-                 {node}`)"
-            );
-            return Err((CrmExit::UNSAFE, why));
-        }
-        Ok(())
-    }
-
-    /// Fences a node and waits for the result, which the fencer delivers through the router.
-    async fn fence(&self, mut request: fencer::Request) -> Result<(), fencer::Failure> {
-        request.tag = format!("admin-{}", uuid::Uuid::new_v4());
-        let (reply, receiver) = tokio::sync::oneshot::channel();
-        let timeout = Duration::from_millis(request.timeout_ms.saturating_mul(2).max(10_000));
-        let tag = request.tag.clone();
-        self.shared
-            .waiting
-            .lock()
-            .expect("lock is not poisoned")
-            .insert(tag.clone(), reply);
-        let command = fencer::Command::Fence(request);
-        self.fencer
-            .send(fencer::Event::Command(Box::new(command)))
-            .await;
-        let result = tokio::time::timeout(timeout, receiver).await;
-        self.shared
-            .waiting
-            .lock()
-            .expect("lock is not poisoned")
-            .remove(&tag);
-        match result {
-            Ok(Ok(result)) => result,
-            _ => Err(fencer::Failure::TimedOut(
-                "timed out waiting for the result: it is unknown whether the node was fenced"
-                    .into(),
-            )),
-        }
     }
 }

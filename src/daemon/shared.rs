@@ -51,5 +51,5 @@ pub(super) struct SharedState {
     pub(super) leave: watch::Sender<bool>,
     /// Clients waiting for a fencing result, by request tag.
     pub(super) waiting:
-        std::sync::Mutex<BTreeMap<String, oneshot::Sender<Result<(), fencer::Failure>>>>,
+        std::sync::Mutex<BTreeMap<String, oneshot::Sender<(fencer::OpId, fencer::Outcome)>>>,
 }

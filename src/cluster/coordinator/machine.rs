@@ -34,6 +34,7 @@ mod invariants;
 mod late_fencing;
 mod membership;
 mod moves;
+mod operator_fencing;
 mod ownership_check;
 mod release;
 mod renamed;
@@ -81,6 +82,8 @@ pub struct CoordinatorMachine {
     fenced_incarnations: BTreeMap<NodeId, u64>,
     /// Completed fencing that covers a rebooted node until the node is used.
     late_fencing: BTreeMap<NodeId, LateFencing>,
+    /// The target of each operator's fencing in progress, and until when it is awaited.
+    operator_fencing: BTreeMap<String, (NodeId, Mono)>,
     /// The members whose removal this daemon has seen.
     removed_members: BTreeSet<NodeId>,
     /// The lease-expiry policy that each node reported.
@@ -212,6 +215,7 @@ impl CoordinatorMachine {
             incarnations: BTreeMap::new(),
             fenced_incarnations: BTreeMap::new(),
             late_fencing: BTreeMap::new(),
+            operator_fencing: BTreeMap::new(),
             removed_members: BTreeSet::new(),
             expiry_policies: BTreeMap::new(),
             state: State::Idle,
@@ -303,9 +307,11 @@ impl CoordinatorMachine {
             .startup_grace_deadline()
             .filter(|end| *end > now && self.has_unseen_member());
         let delay_deadline = self.transition_delay_until.filter(|end| *end > now);
+        let awaited = self.operator_fencing.values().map(|(_, end)| *end);
         [deadline, self.recheck_at, delay_deadline, grace_deadline]
             .into_iter()
             .flatten()
+            .chain(awaited.filter(|end| *end > now))
             .min()
     }
 
@@ -367,6 +373,7 @@ impl CoordinatorMachine {
         self.incarnations.clear();
         self.fenced_incarnations.clear();
         self.late_fencing.clear();
+        self.operator_fencing.clear();
         self.expiry_policies.clear();
         self.startups.clear();
         self.announced.clear();
@@ -430,6 +437,7 @@ impl CoordinatorMachine {
             return;
         }
         self.ensure_quorum(effects);
+        self.reconcile_operator_fencing(now, effects);
         self.reconcile_members(now, effects);
         self.ensure_watchdog_option(effects);
         self.fail_overdue_actions(now, effects);
@@ -565,9 +573,11 @@ impl CoordinatorMachine {
     fn advance_transition(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let (held, ownership_cib) = (self.held_resources(), self.ownership_cib());
         let unaddressable = self.unaddressable_nodes();
+        let being_fenced = self.operator_fencing_targets();
         let awaits_node = |action: &Action| {
             action.kind == ActionKind::Resource
                 && dispatch::executor_node(action).is_some_and(|it| unaddressable.contains(it))
+                || fencing::fenced_node(action).is_some_and(|it| being_fenced.contains(it))
         };
         let State::Executing(t) = &self.state else {
             return;

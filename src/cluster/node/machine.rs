@@ -10,6 +10,7 @@
 //! A node without quorum uses a local CIB, the overlay, for both writes and change notifications.
 
 mod dispatch;
+mod fencing_results;
 mod lease;
 mod short_lease;
 mod takeover;
@@ -94,6 +95,8 @@ pub struct Machine {
     /// State for safe takeover; `None` below cluster level 3 (ownership tracking).
     takeover: Option<TakeoverState>,
     fencing: FencingContext,
+    /// Whether the cluster level allows lifecycle transitions.
+    has_lifecycle: bool,
     local: LocalResources,
 }
 
@@ -141,8 +144,15 @@ impl Machine {
             disks: Disks::NONE,
             takeover: None,
             fencing: FencingContext::default(),
+            has_lifecycle: false,
             local: LocalResources::new(),
         }
+    }
+
+    /// Call this once the cluster level allows lifecycle transitions.
+    #[doc(hidden)]
+    pub fn use_lifecycle(&mut self) {
+        self.has_lifecycle = true;
     }
 
     /// Returns the coordinator's authority.
@@ -227,13 +237,8 @@ impl Machine {
                 effects.push(Effect::Coordinator(written));
             }
             Event::Reports(reports) => self.on_reports(now, reports, effects),
-            Event::Fenced(request, outcome) => route_fencing_result(&request, outcome, effects),
-            Event::FencingEnded(record) => {
-                if self.fencing_applies(&record) {
-                    notify_external_fencing(record, effects);
-                }
-                self.report_renewing_nodes(effects);
-            }
+            Event::Fenced(request, outcome) => self.on_fenced(now, &request, outcome, effects),
+            Event::FencingEnded(record) => self.on_fencing_ended(now, record, effects),
             Event::FencingHistory(history) => self.on_fencing_history(&history),
             Event::PoweredOff(name) => self.on_powered_off(now, &name, effects),
             Event::OwnershipKept => self.begin_takeover(now, effects),
@@ -571,34 +576,6 @@ impl Machine {
         let before = std::mem::replace(&mut self.cib, cib);
         effects.push(Effect::Overlay(Some(self.cib.clone())));
         self.on_cib_changed(now, before, effects);
-    }
-}
-
-/// Routes the result of locally requested fencing to Raft or to the coordinator.
-fn route_fencing_result(
-    request: &fencer::Request,
-    outcome: fencer::Outcome,
-    effects: &mut Vec<Effect>,
-) {
-    if let Some((number, result, is_manual)) =
-        super::two_node::raft_fencing_result(request, &outcome)
-    {
-        effects.push(Effect::PeerFenced(number, result, is_manual));
-    } else if let Some(event) = convert::fencing_result_event(request, outcome) {
-        effects.push(Effect::Coordinator(event));
-    }
-}
-
-/// Notifies the coordinator of successful fencing that it did not request.
-fn notify_external_fencing(record: fencer::Record, effects: &mut Vec<Effect>) {
-    if record.state == fencer::State::Done
-        && record.action.kills()
-        && record.client != convert::COORDINATOR_CLIENT
-    {
-        let by = record.delegate.unwrap_or_else(|| "a fence device".into());
-        let target = record.target;
-        let event = coordinator::Event::FencedOutside { target, by };
-        effects.push(Effect::Coordinator(event));
     }
 }
 

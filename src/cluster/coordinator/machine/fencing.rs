@@ -11,10 +11,19 @@ const HANDOVER_TIMEOUT_MS: u64 = 3_000;
 /// The backoff doubles with each attempt.
 const FENCING_BACKOFF_RANGE_MS: (u64, u64) = (5_000, 60_000);
 
+/// The reason for aborting a transition after fencing that it did not request.
+pub(super) const EXTERNAL: &str = "External Fencing Operation";
+
 /// Returns the target of an unfencing action.
 fn unfenced_node(action: &Action) -> Option<&NodeName> {
     let is_unfencing = action.task == Task::Fence && action.fencing_op() == Some(FenceAction::On);
     Some(&action.node.as_ref().filter(|_| is_unfencing)?.name)
+}
+
+/// Returns the target of a fencing action other than unfencing.
+pub(super) fn fenced_node(action: &Action) -> Option<&NodeName> {
+    let is_fencing = action.task == Task::Fence && unfenced_node(action).is_none();
+    Some(&action.node.as_ref().filter(|_| is_fencing)?.name)
 }
 
 impl CoordinatorMachine {
@@ -152,11 +161,7 @@ impl CoordinatorMachine {
         let (State::Executing(t), Some(target)) = (&self.state, unfenced_node(action)) else {
             return false;
         };
-        t.execution.graph.actions().any(|other| {
-            other.task == Task::Fence
-                && unfenced_node(other).is_none()
-                && other.node.as_ref().is_some_and(|it| it.name == *target)
-        })
+        (t.execution.graph.actions()).any(|other| fenced_node(other) == Some(target))
     }
 
     /// Whether an action unfences a node that has not rebooted since its fabric fencing. A leader
@@ -250,48 +255,56 @@ impl CoordinatorMachine {
             return;
         }
         self.cancel_unrequested_fencing(target, effects);
-        if let Some(id) = id.filter(|_| is_already_fenced) {
+        let (purpose, commands) = match id {
+            Some(id) => (
+                WritePurpose::Fenced(id, None),
+                self.external_fencing_commands(id, delegate, effects),
+            ),
+            None => {
+                effects.push(Effect::Say(format!(
+                    "{target} has been fenced by {delegate}"
+                )));
+                let commands = join::remote_fenced_commands(target, delegate, self.now_s);
+                (WritePurpose::Other, commands)
+            }
+        };
+        if !commands.is_empty() {
+            self.write(purpose, transaction(commands), effects);
+        }
+        if !is_already_fenced {
+            self.abort(Abort::restart(EXTERNAL), target.as_str(), effects);
+        }
+    }
+
+    /// Ends a member's recorded incarnation, and returns the writes that record its fencing.
+    pub(super) fn external_fencing_commands(
+        &mut self,
+        id: NodeId,
+        delegate: &str,
+        effects: &mut Vec<Effect>,
+    ) -> Vec<Command> {
+        let (name, node_id) = (self.name_of(id), id.to_string());
+        let mut commands = Vec::new();
+        if let Some(state) = join::state_of(&self.cib, id).filter(|it| join::is_known_dead(it)) {
             // The node is already recorded as fenced, but this fencing may still require writes in
             // two cases. If the earlier fencing was a watchdog reset, the node still owns the
             // resources that keep running on lease expiry. If it was fabric fencing, the node is
             // still locked out until it reboots.
-            let is_locked_out = join::state_of(&self.cib, id).is_some_and(|state| {
-                state
-                    .get(FENCED_BOOT_ID_ATTRIBUTE)
-                    .is_some_and(|boot| !boot.is_empty())
-            });
-            let owns = ownership::owners_on(&self.cib, &id.to_string())
-                .next()
-                .is_some();
-            let commands = self.post_fencing_commands(id, delegate);
-            if (owns || is_locked_out) && !commands.is_empty() {
-                self.write(WritePurpose::Other, transaction(commands), effects);
+            let is_locked_out =
+                (state.get(FENCED_BOOT_ID_ATTRIBUTE)).is_some_and(|it| !it.is_empty());
+            if !is_locked_out && ownership::owners_on(&self.cib, &node_id).next().is_none() {
+                return commands;
             }
-            return;
+        } else {
+            effects.push(Effect::Say(format!("{name} has been fenced by {delegate}")));
+            let incarnation = self.incarnation_of(&name);
+            if let Some(incarnation) = incarnation {
+                self.mark_incarnation_dead(id, incarnation, effects);
+            }
+            commands = join::fenced_commands(&node_id, &name, incarnation, delegate);
         }
-        effects.push(Effect::Say(format!(
-            "{target} has been fenced by {delegate}"
-        )));
-        let commands = match id {
-            Some(id) => {
-                let incarnation = self.incarnation_of(target);
-                if let Some(incarnation) = incarnation {
-                    self.mark_incarnation_dead(id, incarnation, effects);
-                }
-                let mut commands =
-                    join::fenced_commands(&id.to_string(), target, incarnation, delegate);
-                commands.extend(self.post_fencing_commands(id, delegate));
-                commands
-            }
-            None => join::remote_fenced_commands(target, delegate, self.now_s),
-        };
-        let purpose = id.map_or(WritePurpose::Other, |id| WritePurpose::Fenced(id, None));
-        self.write(purpose, transaction(commands), effects);
-        self.abort(
-            Abort::restart("External Fencing Operation"),
-            target.as_str(),
-            effects,
-        );
+        commands.extend(self.post_fencing_commands(id, delegate));
+        commands
     }
 
     pub(super) fn on_fenced(

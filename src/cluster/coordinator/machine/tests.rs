@@ -15,6 +15,7 @@ mod failures;
 mod foreign_operations;
 mod incarnations;
 mod node_loss;
+mod operator_fencing;
 mod ownership_model;
 mod remote;
 mod takeover;
@@ -110,8 +111,17 @@ impl World {
         }
     }
 
+    /// Returns the effect of a command that may be a lifecycle transition.
+    fn resolve(&self, command: &Command) -> Command {
+        let voters = (1..=3).map(NodeId).collect();
+        match crate::lifecycle::Entry::read(command) {
+            Some(entry) => entry.unwrap().resolve(&self.cib, &voters).unwrap(),
+            None => command.clone(),
+        }
+    }
+
     fn commit(&mut self, id: WriteId, command: &Command) {
-        let applied = apply(&self.cib, command);
+        let applied = apply(&self.cib, &self.resolve(command));
         let result = applied.answer.map(|_| ()).map_err(|e| e.to_string());
         let before = std::mem::replace(&mut self.cib, applied.cib);
         let after = self.cib.clone();
@@ -128,7 +138,7 @@ impl World {
 
     /// Applies a write from another source.
     fn write(&mut self, command: &Command) {
-        let applied = apply(&self.cib, command);
+        let applied = apply(&self.cib, &self.resolve(command));
         applied.answer.expect("the write is valid");
         let before = std::mem::replace(&mut self.cib, applied.cib);
         let after = self.cib.clone();
