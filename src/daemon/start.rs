@@ -448,7 +448,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     }
     is_shutting_down.store(true, Ordering::Relaxed);
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
-    let mut outcome = stop::ShutdownOutcome::Clean;
+    let (mut outcome, stopping_since) = (stop::ShutdownOutcome::Clean, Mono::now());
     let role = raft.local().members.get(&me).map_or(role, |m| m.role);
     if role == MemberRole::Witness && executor.status().active.is_empty() {
         tracing::info!(node = %name, "{name} is shutting down");
@@ -469,6 +469,16 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         outcome = shutdown.run().await;
     }
     executor.send(executor::Event::Leaving).await;
+    let used = Duration::from_millis(Mono::now().since(stopping_since));
+    let (incarnation, limit) = (
+        presence.snapshot().incarnation,
+        timing.leave.saturating_sub(used),
+    );
+    stop::depart(&raft, incarnation, limit, |reason| {
+        tracing::info!("{reason}");
+        shutdown_handle.set_wait_reason(reason);
+    })
+    .await;
     if raft.leadership().borrow().mine
         && raft.local().members.len() > 1
         && let Err(e) = raft.step_down(None).await

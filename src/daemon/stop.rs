@@ -6,6 +6,7 @@
 //! timeout. While the node waits, it logs the reason and reports it in its status.
 
 mod commitments;
+mod departure;
 mod tool;
 mod unprobed;
 
@@ -18,6 +19,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 pub(super) use commitments::find_unfulfilled;
+pub(super) use departure::depart;
 pub use tool::StopArgs;
 pub use tool::stop;
 pub(super) use tool::{DEFAULT_TIMEOUT, stop_daemon};
@@ -97,7 +99,8 @@ impl ShutdownHandle {
             .clone()
     }
 
-    fn set_wait_reason(&self, text: &str) {
+    /// Sets what the shutdown is waiting for.
+    pub(super) fn set_wait_reason(&self, text: &str) {
         *self.wait_reason.lock().expect("lock is not poisoned") = Some(text.to_owned());
     }
 }
@@ -137,11 +140,7 @@ fn is_cluster_stopping(cib: &Cib, me: NodeId) -> bool {
 
 /// Whether the CIB has a shutdown request for this node.
 pub(super) fn has_shutdown_request(cib: &Cib, me: NodeId) -> bool {
-    let state = cib.section("status");
-    let state = state.and_then(|status| status.child_by_id("node_state", &me.to_string()));
-    let attributes = state.and_then(|state| state.child("transient_attributes"));
-    let mut pairs = attributes.into_iter().flat_map(Element::descendants);
-    pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
+    state_of(cib, me).is_some_and(crate::lifecycle::has_requested_shutdown)
 }
 
 /// The outcome of a shutdown.

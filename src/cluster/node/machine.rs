@@ -9,6 +9,7 @@
 //!
 //! A node without quorum uses a local CIB, the overlay, for both writes and change notifications.
 
+mod departure;
 mod dispatch;
 mod fencing_results;
 mod lease;
@@ -97,6 +98,8 @@ pub struct Machine {
     fencing: FencingContext,
     /// Whether the cluster level allows lifecycle transitions.
     has_lifecycle: bool,
+    /// Whether one of this node's transitions is being written.
+    is_writing_transition: bool,
     local: LocalResources,
 }
 
@@ -145,6 +148,7 @@ impl Machine {
             takeover: None,
             fencing: FencingContext::default(),
             has_lifecycle: false,
+            is_writing_transition: false,
             local: LocalResources::new(),
         }
     }
@@ -232,6 +236,7 @@ impl Machine {
             Event::Written(takeover::STOP_PLAN_WRITE_ID, result) => {
                 self.on_stop_plan_written(result.is_ok())
             }
+            Event::Written(departure::TRANSITION_WRITE_ID, _) => self.is_writing_transition = false,
             Event::Written(id, result) => {
                 let written = coordinator::Event::Written { id, result };
                 effects.push(Effect::Coordinator(written));

@@ -196,6 +196,11 @@ impl StopPlanner {
         }
     }
 
+    /// Whether no write of a commitment is in flight or in doubt.
+    pub(super) fn is_recorded(&self) -> bool {
+        !self.is_writing && self.unconfirmed.is_empty()
+    }
+
     /// Returns the local resources whose expiry commitment matches a predicate.
     pub(super) fn local_resources_where(
         &self,

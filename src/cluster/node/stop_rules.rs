@@ -57,6 +57,9 @@ pub(crate) struct NodeProtection {
     pub(crate) short_lease_ms: Option<u64>,
     /// Whether other nodes may rely on the kernel's gate to end an address with the short lease.
     pub(crate) is_gated: bool,
+    /// Whether voters are leaving, and the rest are no majority. No node could take over then, so
+    /// no service is killed before its timeouts.
+    pub(crate) is_quorum_ending: bool,
 }
 
 /// How a resource can be forced to stop.
@@ -285,6 +288,8 @@ fn build_rule(
         Containment::Never
     } else if is_address {
         Containment::Address
+    } else if protection.is_quorum_ending {
+        Containment::Never
     } else if rsc.agent.provider.as_deref() == Some("systole") && kind != "process" {
         Containment::Always
     } else {

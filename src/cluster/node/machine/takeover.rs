@@ -13,6 +13,7 @@ use crate::cib::status::record;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::coordinator::{self, CommandAuthority, WriteId, ownership};
+use crate::lifecycle::Record;
 use crate::node::stop_plan::StopPlanner;
 use crate::node::stop_rules::{LocalResources, NodeProtection, StopRules};
 use crate::node::{claims, convert};
@@ -156,6 +157,7 @@ impl Machine {
             short_lease_ms: (is_wanted && !is_two_node && delay.permits(short_ms))
                 .then_some(short_ms),
             is_gated: gated_ms.is_some(),
+            is_quorum_ending: self.has_lifecycle && Record::read(&self.cib).ends_quorum,
         };
         let state = coordinator::state_of(&self.cib, self.settings.me);
         let mut attributes = state
@@ -259,10 +261,25 @@ impl Machine {
         if !commands.is_empty() {
             let identity = NodeIdentity::new(self.settings.me, self.settings.name.clone());
             commands.insert(0, record::require_incarnation(&identity, incarnation));
-            let mut command = self.with_origin(now, Command::transaction(commands));
-            command.origin.client = OWNERSHIP_CLIENT.into();
+            let command = self.as_trusted(now, Command::transaction(commands));
             effects.push(Effect::Write(STOP_PLAN_WRITE_ID, None, command));
         }
+    }
+
+    /// Gives a command the origin that may change the ownership and lifecycle records.
+    pub(super) fn as_trusted(&self, now: &Now, command: Command) -> Command {
+        let mut command = self.with_origin(now, command);
+        command.origin.client = OWNERSHIP_CLIENT.into();
+        command
+    }
+
+    /// Whether both the guard and the ownership record have the budgets for the end of quorum.
+    pub(super) fn has_full_stop_budgets(&self) -> bool {
+        self.takeover.as_ref().is_some_and(|it| {
+            matches!(it.rules_inputs, Some((protection, _)) if protection.is_quorum_ending)
+                && !it.is_stale
+                && it.planner.is_recorded()
+        })
     }
 
     pub(super) fn on_stop_plan_written(&mut self, is_committed: bool) {
@@ -297,6 +314,7 @@ impl Machine {
             self.update_stop_plan(now, effects);
             self.allow_reload(effects);
         }
+        self.update_lifecycle(now, effects);
         self.check_short_lease(now, effects);
         self.report_lease_lapses(now, effects);
         self.query_power(now, effects);

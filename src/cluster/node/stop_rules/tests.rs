@@ -4,6 +4,7 @@ use super::*;
 use crate::xml::Limits;
 
 const UNFENCED: NodeProtection = NodeProtection {
+    is_quorum_ending: false,
     has_device: false,
     short_lease_ms: Some(1_100),
     is_gated: false,
@@ -80,6 +81,7 @@ fn only_a_contained_service_gets_the_short_grace() {
     );
     assert_eq!(budget(&unfenced, "db", true), 9_000);
     let protection = NodeProtection {
+        is_quorum_ending: false,
         has_device: true,
         short_lease_ms: None,
         is_gated: false,

@@ -1,0 +1,92 @@
+//! The last step of a voter's shutdown. If its exit ends quorum, it stays until the nodes that are
+//! shutting down have stopped their resources, and the others can stop theirs without killing them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::RECORD_TIMEOUT;
+use crate::clock::Mono;
+use crate::lifecycle::{Record, Transition};
+use crate::raft::{self, Raft};
+use crate::terms::NodeId;
+
+/// Interval between two checks of the lifecycle record.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a node gets to prepare. It needs two writes.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Staying is pointless once there has been no leader with a majority for this long.
+const LEADERLESS_LIMIT_MS: u64 = 4_000;
+
+/// Returns when this node may exit, at the latest after `limit`. `report` gets each new reason to
+/// wait.
+pub(crate) async fn depart(
+    raft: &Raft,
+    incarnation: u64,
+    limit: Duration,
+    mut report: impl FnMut(&str),
+) {
+    let began = Instant::now();
+    let Some(index) = leave(raft, incarnation).await else {
+        return;
+    };
+    let (mut led_at, mut reason) = (Mono::now(), String::new());
+    while began.elapsed() < limit.max(PREPARE_TIMEOUT)
+        && Mono::now().since(led_at) < LEADERLESS_LIMIT_MS
+    {
+        let state = raft.local();
+        if state.index >= index {
+            let mut awaited = Record::read(&state.cib).awaited_nodes(&state.cib);
+            awaited.retain(|(_, is_stopping)| *is_stopping || began.elapsed() < PREPARE_TIMEOUT);
+            let names: Vec<&str> = awaited.iter().map(|(name, _)| *name).collect();
+            if names.is_empty() {
+                return;
+            }
+            let text = format!(
+                "quorum ends with this node: staying until {} can stop resources without it",
+                names.join(", ")
+            );
+            if text != reason {
+                report(&text);
+                reason = text;
+            }
+        } else if began.elapsed() >= PREPARE_TIMEOUT {
+            return;
+        }
+        let acknowledged_at = raft.quorum_age_ms().map(|ms| Mono::now().minus(ms));
+        led_at = led_at.max(acknowledged_at.unwrap_or_else(|| raft.last_leader_contact()));
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Records the departure and returns its log index, or `None` if no node can depend on it.
+async fn leave(raft: &Raft, incarnation: u64) -> Option<u64> {
+    let (state, node) = (raft.local(), raft.node());
+    let voters = raft::voting_members(&state);
+    // In two-node mode, the peer continues alone.
+    if !raft::has_lifecycle(&state)
+        || !voters.contains(&node)
+        || state.members.len() == 1
+        || raft.two_node().is_some()
+    {
+        return None;
+    }
+    let responses = join_all(voters.iter().map(|id| raft.responds(*id))).await;
+    let silent = voters
+        .iter()
+        .zip(responses)
+        .filter(|(_, responds)| !responds);
+    let unreachable: BTreeSet<NodeId> = silent.map(|(id, _)| *id).collect();
+    if 2 * unreachable.len() >= voters.len() {
+        return None;
+    }
+    let leave = Transition::Leave {
+        node,
+        incarnation,
+        unreachable,
+    };
+    let written = timeout(RECORD_TIMEOUT, raft::propose_transition(raft, &leave)).await;
+    Some(written.ok()?.ok()?.index)
+}
