@@ -40,6 +40,7 @@ mod gate;
 mod health_checks;
 mod impairment;
 mod keepalived_tutorials;
+mod lifecycle;
 mod login;
 mod many;
 mod masking;
@@ -88,6 +89,7 @@ fn scenarios() -> Vec<Scenario> {
         service::SCENARIOS,
         cluster::SCENARIOS,
         takeover::SCENARIOS,
+        lifecycle::SCENARIOS,
         disks::SCENARIOS,
         sbd::SCENARIOS,
         two_nodes::SCENARIOS,

@@ -103,7 +103,7 @@ exit 0
 "#;
 
 /// A service on host2 whose stop outlasts the grace period after lease expiry.
-const SLOW: &str = "primitive slow ocf:systole:logged params log=LOG ticks=TICKS op monitor interval=2s\n\
+pub(crate) const SLOW: &str = "primitive slow ocf:systole:logged params log=LOG ticks=TICKS op monitor interval=2s\n\
                     location at slow 100: host2\n";
 
 /// Like `SLOW`, but the service runs outside the resource's cgroup.
@@ -133,16 +133,16 @@ const DEPENDENT: &str = "primitive ping ocf:systole:logged params log=LOG attrib
 
 const POWER: &str = "primitive power stonith:fence_hook params hook=/run/systole-lab/bin/fence_netns pcmk_host_check=none\n\
                      property stonith-enabled=true\n";
-const NO_FENCING: &str = "property stonith-enabled=false\n";
+pub(crate) const NO_FENCING: &str = "property stonith-enabled=false\n";
 
-struct Logged<'a> {
+pub(crate) struct Logged<'a> {
     lab: &'a Lab,
-    cluster: Cluster<'a>,
+    pub(crate) cluster: Cluster<'a>,
 }
 
 impl<'a> Logged<'a> {
     /// Starts a cluster with this configuration, and waits until the log contains all of `awaited`.
-    fn start(lab: &'a Lab, configuration: &[&str], awaited: &[&str]) -> Self {
+    pub(crate) fn start(lab: &'a Lab, configuration: &[&str], awaited: &[&str]) -> Self {
         let cluster = Cluster::bootstrap(lab, None).unwrap();
         cluster.await_all_online(60_000).unwrap();
         for host in lab.names() {
@@ -171,7 +171,7 @@ impl<'a> Logged<'a> {
         self.lab.disk("host1").with_file_name(name)
     }
 
-    fn read(&self, name: &str) -> String {
+    pub(crate) fn read(&self, name: &str) -> String {
         std::fs::read_to_string(self.file(name)).unwrap_or_default()
     }
 
@@ -182,7 +182,7 @@ impl<'a> Logged<'a> {
             .unwrap();
     }
 
-    fn end_daemon(&self, host: &str, signal: Signal) {
+    pub(crate) fn end_daemon(&self, host: &str, signal: Signal) {
         let daemon = self.cluster.daemon(host).unwrap();
         self.cluster.signal_daemon(host, signal).unwrap();
         self.lab

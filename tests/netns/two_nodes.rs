@@ -28,7 +28,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
 ];
 
 /// Runs `play` on two hosts in two-node mode, after they have seen each other.
-fn on_two(service_network: bool, play: impl FnOnce(&Stage<'_>)) {
+pub(crate) fn on_two(service_network: bool, play: impl FnOnce(&Stage<'_>)) {
     on_stage_of(2, service_network, |stage| {
         stage
             .cluster

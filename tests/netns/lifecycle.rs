@@ -1,0 +1,135 @@
+//! Shutdowns that end quorum, fencing by an operator, and a cold start with a slow node.
+
+use std::cell::Cell;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use crate::cluster::{Stage, lab_of, on_stage_of};
+use crate::takeover::{Logged, NO_FENCING, SLOW};
+use crate::two_nodes::on_two;
+
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "lifecycle::end_of_quorum_kills_no_service",
+        end_of_quorum_kills_no_service,
+    ),
+    (
+        "lifecycle::voter_stays_for_a_node_that_is_shutting_down",
+        voter_stays_for_a_node_that_is_shutting_down,
+    ),
+    (
+        "lifecycle::leader_that_an_operator_fences_is_fenced_once",
+        || on_stage_of(3, false, leader_is_fenced_once),
+    ),
+    (
+        "lifecycle::peer_that_an_operator_fences_is_fenced_once",
+        || on_two(false, leader_is_fenced_once),
+    ),
+    (
+        "lifecycle::node_that_boots_slowly_is_not_fenced",
+        node_that_boots_slowly_is_not_fenced,
+    ),
+];
+
+/// Asserts that the service outlives the beginning of its stop by most of the 6 s that it needs.
+fn assert_clean_stop(it: &Logged<'_>) {
+    let is_stopping = || it.read("actions").contains("stop slow host2");
+    it.cluster.wait("the stop", 60_000, is_stopping).unwrap();
+    let (began, ticks) = (Instant::now(), Cell::new(0));
+    let has_ended = || {
+        sleep(Duration::from_millis(500));
+        let now = it.read("ticks").len();
+        ticks.replace(now) == now
+    };
+    it.cluster.wait("its end", 60_000, has_ended).unwrap();
+    let took = began.elapsed();
+    assert!(
+        took > Duration::from_secs(5),
+        "it was killed after {took:?}"
+    );
+}
+
+fn end_of_quorum_kills_no_service() {
+    let lab = lab_of(3, false);
+    let it = Logged::start(&lab, &[NO_FENCING, SLOW], &["start slow host2"]);
+    it.cluster.await_level(30_000).unwrap();
+    // By then the service counts as contained, and has the short budget.
+    sleep(Duration::from_secs(10));
+    it.end_daemon("host3", Signal::TERM);
+    it.end_daemon("host1", Signal::TERM);
+    assert_clean_stop(&it);
+}
+
+fn voter_stays_for_a_node_that_is_shutting_down() {
+    let lab = lab_of(3, false);
+    let pinned = "location only slow rule -inf: #uname ne host2\n";
+    let it = Logged::start(&lab, &[NO_FENCING, SLOW, pinned], &["start slow host2"]);
+    it.cluster.await_level(30_000).unwrap();
+    it.end_daemon("host3", Signal::TERM);
+    it.cluster.signal_daemon("host2", Signal::TERM).unwrap();
+    let is_stopping = || it.read("actions").contains("stop slow host2");
+    it.cluster.wait("the stop", 60_000, is_stopping).unwrap();
+    it.end_daemon("host1", Signal::TERM);
+    let ticks = it.read("ticks");
+    sleep(Duration::from_secs(1));
+    assert!(
+        ticks == it.read("ticks"),
+        "host1 left before the service had stopped"
+    );
+}
+
+fn count_in_logs(stage: &Stage<'_>, text: &str) -> usize {
+    let logs = stage.lab.names().into_iter();
+    let logs = logs.map(|host| std::fs::read_to_string(stage.lab.log(&host, "daemon")).unwrap());
+    logs.map(|log| log.matches(text).count()).sum()
+}
+
+fn leader_is_fenced_once(stage: &Stage<'_>) {
+    stage.cluster.await_level(30_000).unwrap();
+    let leader = stage.leader();
+    if stage.active() != leader {
+        stage.settle_on(&leader);
+    }
+    let follower = stage
+        .lab
+        .names()
+        .into_iter()
+        .find(|it| *it != leader)
+        .unwrap();
+    let fault_us = systole::clock::boot_us();
+    let command = ["stonith_admin", "--fence", &leader];
+    let program = stage.lab.program().display().to_string();
+    let argv = [&[program.as_str()], &command[..]].concat();
+    stage.cluster.run(&follower, &argv).unwrap();
+    stage.taken_over(fault_us, &leader);
+    stage.never_twice();
+    sleep(Duration::from_secs(7));
+    assert_eq!(count_in_logs(stage, "fencing operation started"), 1);
+}
+
+fn node_that_boots_slowly_is_not_fenced() {
+    on_stage_of(3, false, |stage| {
+        stage.cluster.await_level(30_000).unwrap();
+        let option = ["configure", "property", "dc-deadtime=90s"];
+        stage.cluster.crm_on_any_host(&option).unwrap();
+        sleep(Duration::from_secs(1));
+        let boot = |host| {
+            stage.lab.boot(host).unwrap();
+            stage.lab.heal(host).unwrap();
+            stage.cluster.start_daemon(host).unwrap();
+        };
+        let hosts = stage.lab.names();
+        hosts.iter().for_each(|host| stage.lab.cut(host).unwrap());
+        hosts.iter().for_each(|host| stage.lab.crash(host).unwrap());
+        boot("host1");
+        boot("host2");
+        sleep(Duration::from_secs(25));
+        assert_eq!(count_in_logs(stage, "fencing operation started"), 0);
+        boot("host3");
+        stage.cluster.await_all_online(30_000).unwrap();
+        let is_held = || stage.lab.holders(stage.vip).len() == 1;
+        stage.cluster.wait("the address", 30_000, is_held).unwrap();
+    });
+}
