@@ -127,9 +127,12 @@ fn node_that_boots_slowly_is_not_fenced() {
         boot("host2");
         sleep(Duration::from_secs(25));
         assert_eq!(count_in_logs(stage, "fencing operation started"), 0);
-        boot("host3");
-        stage.cluster.await_all_online(30_000).unwrap();
+        let confirmation = ["-F", "node", "clearstate", "host3"];
+        stage.cluster.crm("host1", &confirmation).unwrap();
         let is_held = || stage.lab.holders(stage.vip).len() == 1;
         stage.cluster.wait("the address", 30_000, is_held).unwrap();
+        boot("host3");
+        stage.cluster.await_all_online(30_000).unwrap();
+        assert_eq!(count_in_logs(stage, "requesting fencing"), 0);
     });
 }

@@ -26,6 +26,14 @@ pub const LEVEL: u32 = 4;
 /// The tag of the record in the status section.
 pub const RECORD_TAG: &str = "lifecycle";
 
+/// The `node_state` attribute of a member that a cold start has found missing.
+pub(crate) const AWAITED_ATTRIBUTE: &str = "awaited";
+
+/// Whether a `node_state` describes a member as it was before a cold start.
+pub fn is_awaited(state: &Element) -> bool {
+    state.get(AWAITED_ATTRIBUTE) == Some("true")
+}
+
 fn node_state(cib: &Cib, node: NodeId) -> Option<&Element> {
     cib.status()?.child_by_id("node_state", &node.to_string())
 }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::Service;
 use crate::cib::status::node_state::NodeState;
 use crate::fencer::{self, MANUAL_CONFIRMATION_DELEGATE};
-use crate::lifecycle::{FencingRequest, Proof, Record, Transition, joined_incarnation};
+use crate::lifecycle::{FencingRequest, Proof, Record, Transition, is_awaited, joined_incarnation};
 use crate::outcome::{Failure, check_accepted, write_failure};
 use crate::raft::{self, Raft, propose_transition};
 use crate::rpc::{PeerRequest, PeerResponse};
@@ -252,7 +252,8 @@ impl Service {
         // Without fencing, a node that the CIB shows as active may be down. If a lost node keeps
         // its resources, it stays active until an operator confirms that it is powered off.
         let fences = crate::clock::effective_options(&cib).fencing_enabled();
-        let is_up = active && (fences || self.raft.responds(id).await);
+        let is_awaited = crate::coordinator::state_of(&cib, id).is_some_and(is_awaited);
+        let is_up = active && (fences && !is_awaited || self.raft.responds(id).await);
         if id == self.me || is_up {
             let why = format!(
                 "`{node}` is up, so it cannot be confirmed as powered off: its resources would \

@@ -5,13 +5,8 @@
 //! cold start from the loss of a node, which must not wait.
 
 use super::*;
+use crate::lifecycle::{AWAITED_ATTRIBUTE, is_awaited};
 use crate::xml::Element;
-
-const AWAITED_ATTRIBUTE: &str = "awaited";
-
-fn is_awaited(state: &Element) -> bool {
-    state.get(AWAITED_ATTRIBUTE) == Some("true")
-}
 
 fn awaited_command(id: &str, is_awaited: bool) -> Command {
     let value = if is_awaited { "true" } else { "" };
