@@ -5,12 +5,13 @@ mod state;
 
 pub(super) use self::state::Burst;
 use super::guard::{KEEPALIVE_INTERVAL_MS, MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
-use super::node::Standing;
+use super::node::{LEASE_TIMING, Standing};
 use super::remote::CONNECTION_LOSS_TIMEOUT_MS;
 use super::workload::ServiceKind;
 use super::world::World;
 use crate::clock::input_at;
 use crate::policy::facts;
+use crate::terms::NodeId;
 
 /// Interruptions that are less than this far apart count as one.
 const RECOVERY_GAP_MS: u64 = 1_000;
@@ -39,13 +40,18 @@ impl World {
             return;
         }
         let (now, tolerated_ms) = (self.now, self.tolerated_silence_ms());
-        // Loss and delay can make an interruption of any length.
+        // A lease counts from its request, so a round trip adds to every interruption.
+        let tolerated_ms = tolerated_ms.saturating_sub(2 * self.faults.delay);
         let is_impaired = self.faults.loss > 0 || self.faults.delay > 0;
         for n in 0..self.nodes.len() {
             let node = &self.nodes[n];
             let has_contact = match node.standing {
                 Standing::Spare | Standing::Removed => continue,
-                Standing::Member => node.is_running(now) && self.reaches_majority(n),
+                Standing::Member => {
+                    node.is_running(now)
+                        && self.reaches_majority(n)
+                        && (!is_impaired || self.is_answered_by_majority(n))
+                }
                 // The connection may be on any member. If that member goes down, another reconnects.
                 Standing::Remote => {
                     node.is_running(now)
@@ -74,10 +80,27 @@ impl World {
                     burst.disturb(n);
                 }
             }
-            if is_impaired {
+            // A remote node's connection is a stream, which loss and delay can stall for any time.
+            if is_impaired && node.is_remote() {
                 burst.disturb(n);
             }
         }
+    }
+
+    /// Records that a voter's response to a heartbeat has reached a node.
+    pub(super) fn record_heartbeat_response(&mut self, n: usize, voter: NodeId) {
+        self.checks.burst.answered_at.insert((n, voter), self.now);
+    }
+
+    /// Whether a majority of each voter set has recently answered one of a node's heartbeats.
+    fn is_answered_by_majority(&self, n: usize) -> bool {
+        let has_answered = |voter: &&NodeId| {
+            let at = self.checks.burst.answered_at.get(&(n, **voter));
+            **voter == self.nodes[n].id
+                || at.is_some_and(|at| self.now - at <= LEASE_TIMING.suspect_ms)
+        };
+        let mut sets = self.nodes[n].view.voters.iter();
+        sets.all(|voters| voters.iter().filter(has_answered).count() > voters.len() / 2)
     }
 
     /// Marks a remote node as lost if, in the CIB of coordinator `n`, no member may connect to it.

@@ -126,6 +126,7 @@ impl World {
                 self.step_presence(n, presence::Event::Question(heartbeat))
             }
             NetMessage::VoterResponse(answer) => {
+                self.record_heartbeat_response(n, from);
                 self.step_presence(n, presence::Event::Answer { from, answer })
             }
             NetMessage::Execute {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::terms::NodeId;
+
 /// The reasons for fencing and stops since the cluster last settled.
 #[derive(Debug, Default)]
 pub(in crate::simulation) struct Burst {
@@ -14,6 +16,8 @@ pub(in crate::simulation) struct Burst {
     pub(in crate::simulation) has_used_maintenance: bool,
     /// The nodes that are interrupted: since when, and when they were last without a majority.
     pub(super) interruptions: BTreeMap<usize, (u64, u64)>,
+    /// When each node last received each voter's response to a heartbeat.
+    pub(super) answered_at: BTreeMap<(usize, NodeId), u64>,
 }
 
 impl Burst {
