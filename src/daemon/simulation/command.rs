@@ -1,11 +1,12 @@
 //! `systole lab sim`: runs simulation seeds and prints the violations found.
 
 use std::io::Write as _;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
 
-use super::{Scenario, find_detecting_seed_in, run};
+use super::{Scenario, Script, Source, find_detecting_seed_in, simulate};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seed};
 
@@ -19,7 +20,7 @@ pub struct SimArgs {
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Scenario: generated (the seed selects nodes, fencing and configuration), or a fixed one. At
-    /// cluster level 3: takeover, takeover-fencing, takeover-five, takeover-witness,
+    /// the highest level: takeover, takeover-fencing, takeover-five, takeover-witness,
     /// takeover-mixed, takeover-raised, interruptions or interruptions-fencing. At level 2: three,
     /// three-fencing, three-stateful, three-freeze, five, five-fencing, two-witness,
     /// two-witness-fencing, two-node or hundred; append `-raised` to three, three-fencing, five or
@@ -36,6 +37,12 @@ pub struct SimArgs {
     /// Find the first seed that detects the given bug, or each seeded bug, and print a table
     #[arg(long)]
     hunt: bool,
+    /// Save the fault script of each failing run in this directory
+    #[arg(long, value_name = "DIR")]
+    save: Option<PathBuf>,
+    /// Replay a saved fault script. Each seed varies its timing; the first repeats the original
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["scenario", "minutes", "hunt", "save"])]
+    script: Option<PathBuf>,
     /// Print one JSON object per seed
     #[arg(long)]
     json: bool,
@@ -77,20 +84,36 @@ pub fn lab(sim: &SimArgs) -> ExitCode {
     }
     let minutes = sim.minutes.unwrap_or(if bug.is_some() { 0 } else { 30 });
     let scenario = scenario.or_else(|| Scenario::for_bug(bug?));
+    let script = match sim.script.as_deref().map(read_script).transpose() {
+        Ok(script) => script,
+        Err(why) => {
+            eprintln!("{why}");
+            return ExitCode::from(64);
+        }
+    };
     seed(bug);
     let mut out = std::io::stdout().lock();
     let (begun, mut simulated, mut failed) = (Mono::now(), 0, 0);
     for seed in sim.from..sim.from.saturating_add(sim.seeds) {
-        let report = run(seed, scenario, minutes, sim.trace);
+        let source = match &script {
+            Some(script) => Source::Script(script.clone(), seed.wrapping_sub(1)),
+            None => Source::Seed(
+                seed,
+                scenario.unwrap_or_else(|| Scenario::for_seed(seed)),
+                minutes,
+            ),
+        };
+        let (report, script) = simulate(source, sim.trace);
+        if let (Some(dir), Some(violation)) = (&sim.save, &report.wrong) {
+            save_script(dir, &script, violation);
+        }
         simulated += report.simulated_ms;
         let mut lines = report.trace.clone();
         if sim.json {
             lines.push(serde_json::to_string(&report).unwrap_or_default());
         } else if let Some(violation) = &report.wrong {
-            lines.push(format!(
-                "seed {seed}: {violation}\n    {}",
-                report.command_line()
-            ));
+            lines.push(format!("seed {seed}: {violation}"));
+            lines.extend((sim.script.is_none()).then(|| format!("    {}", report.command_line())));
         }
         failed += u64::from(report.wrong.is_some());
         for line in lines {
@@ -110,6 +133,20 @@ pub fn lab(sim: &SimArgs) -> ExitCode {
         simulated / took
     );
     ExitCode::from(u8::from(failed > 0))
+}
+
+fn read_script(path: &Path) -> Result<Script, String> {
+    let text = std::fs::read_to_string(path).map_err(|e| e.to_string());
+    let script = text.and_then(|text| text.parse());
+    script.map_err(|why| format!("cannot replay {}: {why}", path.display()))
+}
+
+fn save_script(dir: &Path, script: &Script, violation: &str) {
+    let path = dir.join(format!("{}-{}.txt", script.scenario.name, script.seed));
+    let text = format!("# {}\n{script}", violation.replace('\n', " "));
+    if let Err(e) = std::fs::create_dir_all(dir).and_then(|()| std::fs::write(&path, text)) {
+        eprintln!("cannot save {}: {e}", path.display());
+    }
 }
 
 fn all_bugs() -> impl Iterator<Item = Bug> {

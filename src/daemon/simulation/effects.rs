@@ -388,12 +388,15 @@ impl World {
                         );
                     }
                 }
-                Effect::Done(request, _, outcome) => {
+                Effect::Done(request, op, outcome) => {
                     self.trace(format_args!(
                         "{} fenced {} {outcome:?}",
                         n + 1,
                         request.target
                     ));
+                    if self.end_operator_fencing(n, (&request, &op), &outcome) {
+                        continue;
+                    }
                     self.schedule_daemon_event(
                         n,
                         0,

@@ -5,112 +5,22 @@ mod state;
 
 use std::collections::BTreeMap;
 
-use self::state::{Fault, OngoingFault};
-pub(super) use self::state::{FaultMix, Faults};
+use self::state::OngoingFault;
+pub(super) use self::state::{Fault, FaultMix, Faults};
 use super::fencing::FenceDeviceBehavior;
-use super::guard::{MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
-use super::node::{LEASE_TIMING, Standing};
+use super::node::Standing;
+use super::random::Random;
 use super::requests;
 use super::scenario::Takeover;
+use super::script::{Action, BurstScript, Step};
 use super::shutdown::DaemonExit;
 use super::workload::{Fencing, REMOTE_NODE};
 use super::world::{SimEvent, World};
-use crate::presence::LONGEST_LEASE_MS;
-use crate::raft::{self, simulated};
-
-const GENERAL_FAULTS: [Fault; 21] = [
-    Fault::Freeze,
-    Fault::Compaction,
-    Fault::Kill,
-    Fault::Kill,
-    Fault::Pause,
-    Fault::PowerOff,
-    Fault::PowerOff,
-    Fault::PowerOffMany,
-    Fault::Partition,
-    Fault::CutSymmetric,
-    Fault::CutAsymmetric,
-    Fault::Leave,
-    Fault::Loss,
-    Fault::Delay,
-    Fault::Late,
-    Fault::Disk,
-    Fault::Storage,
-    Fault::Device,
-    Fault::Failures,
-    Fault::Agents,
-    Fault::Voter,
-];
-const ELECTION_FAULTS: [Fault; 14] = [
-    Fault::Compaction,
-    Fault::Compaction,
-    Fault::Kill,
-    Fault::PowerOff,
-    Fault::PowerOff,
-    Fault::PowerOffMany,
-    Fault::PowerOffMany,
-    Fault::Partition,
-    Fault::CutAsymmetric,
-    Fault::Delay,
-    Fault::Loss,
-    Fault::Disk,
-    Fault::Storage,
-    Fault::Voter,
-];
-const FENCING_FAULTS: [Fault; 11] = [
-    Fault::Freeze,
-    Fault::Failures,
-    Fault::Pause,
-    Fault::PowerOff,
-    Fault::CutSymmetric,
-    Fault::CutAsymmetric,
-    Fault::Partition,
-    Fault::Late,
-    Fault::Delay,
-    Fault::Device,
-    Fault::Device,
-];
-const LATE_MESSAGE_FAULTS: [Fault; 8] = [
-    Fault::Late,
-    Fault::Late,
-    Fault::Kill,
-    Fault::Kill,
-    Fault::CutSymmetric,
-    Fault::Pause,
-    Fault::Delay,
-    Fault::PowerOff,
-];
-
-const TIMEOUT_FAULTS: [Fault; 7] = [
-    Fault::CutSymmetric,
-    Fault::CutSymmetric,
-    Fault::CutAsymmetric,
-    Fault::Partition,
-    Fault::Pause,
-    Fault::Freeze,
-    Fault::Storage,
-];
-const OUTAGE_FAULTS: [Fault; 5] = [
-    Fault::CutSymmetric,
-    Fault::CutSymmetric,
-    Fault::CutAsymmetric,
-    Fault::Partition,
-    Fault::Pause,
-];
-const VOTER_FAULTS: [Fault; 5] = [
-    Fault::Voter,
-    Fault::Voter,
-    Fault::Voter,
-    Fault::Disk,
-    Fault::Compaction,
-];
+use crate::raft::simulated;
 
 /// Upper bounds on the delay of late duplicates and of delayed messages.
 pub(super) const MAX_DUPLICATE_DELAY_MS: u64 = 6_200;
 pub(super) const MAX_MESSAGE_DELAY_MS: u64 = 5_000;
-/// The first burst begins when the cluster has had time to form.
-const FAULTS_FROM_MS: u64 = 5_000;
-const FIRST_BURST_MS: u64 = 25_000;
 /// A lost node's resources must be recovered elsewhere, and the cluster must have settled, within
 /// this time, plus the time for slow stops.
 const RECOVERY_LIMIT_MS: u64 = 30_000;
@@ -124,39 +34,45 @@ impl World {
             Takeover::Faults | Takeover::Mixed => !self.scenario.raised,
             Takeover::Interruptions | Takeover::Generated => false,
         };
-        if is_early {
-            let duration_ms = FIRST_BURST_MS * (1 + u64::from(self.has_takeover()));
-            self.schedule_burst(FAULTS_FROM_MS, duration_ms);
+        if is_early && let Some(burst) = self.next_burst(true) {
+            self.schedule_burst(burst);
         }
     }
 
-    /// Schedules a burst for a cluster that has settled.
-    pub(super) fn schedule_next_burst(&mut self) {
-        let quiet_ms = if self.faults.to == 0 { 1_000 } else { 80_000 };
-        let from = self.now + self.random_below(quiet_ms);
-        let duration_ms = 20_000 + self.random_below(30_000);
+    /// Schedules a burst for a cluster that has settled, and returns whether there is one.
+    pub(super) fn schedule_next_burst(&mut self) -> bool {
+        let Some(burst) = self.next_burst(false) else {
+            return false;
+        };
         self.begin_settled_burst();
-        self.schedule_burst(from, duration_ms);
+        self.schedule_burst(burst);
+        true
     }
 
-    fn schedule_burst(&mut self, from: u64, duration_ms: u64) {
-        (self.faults.from, self.faults.to) = (from, from + duration_ms);
-        let is_generated = self.scenario.takeover == Takeover::Generated;
-        self.faults.mix = match self.random_below(if is_generated { 12 } else { 6 }) {
-            _ if self.scenario.takeover == Takeover::Interruptions => FaultMix::Harmless,
-            0 | 1 => FaultMix::Anything,
-            2 => FaultMix::Elections,
-            3 | 4 if self.scenario.fencing => FaultMix::Fencing,
-            3 | 4 | 11 if is_generated => FaultMix::Outages,
-            3..=5 => FaultMix::Late,
-            6 | 7 => FaultMix::Harmless,
-            8 if !self.scenario.two_node => FaultMix::Voters,
-            _ => FaultMix::Timeouts,
-        };
-        let mix = self.faults.mix;
+    fn schedule_burst(&mut self, burst: BurstScript) {
+        let (mix, from) = (burst.mix, self.now + burst.delay_ms);
+        (self.faults.mix, self.faults.from, self.faults.to) = (mix, from, from + burst.duration_ms);
         self.trace(format_args!("next burst: {mix:?} from {from}"));
         self.prepare_operator();
-        self.schedule_at(from, SimEvent::Fault);
+        for step in burst.steps {
+            self.schedule_at(from + step.at_ms, SimEvent::Step(step));
+        }
+    }
+
+    /// Injects a fault or runs a command. Its details depend only on its own seed.
+    pub(super) fn on_step(&mut self, step: Step) {
+        let n = step.node % self.nodes.len();
+        self.random = Random::new(step.seed);
+        match step.action {
+            Action::Fault(fault) => {
+                self.faults.changed_at = self.now;
+                let class = self.inject_fault(fault, n, step.duration_ms);
+                self.count_fault(class, n);
+            }
+            Action::Command(command) if self.can_run_command(n) => self.run_command(n, command),
+            Action::Command(_) => {}
+        }
+        self.random = Random::new(!step.seed ^ self.timing_variant);
     }
 
     /// A node has entered a new term: it may lose power right after its vote.
@@ -191,87 +107,6 @@ impl World {
             FaultMix::Elections => 300 + self.random_below(1_500),
             FaultMix::Voters => 12_000 + self.random_below(5_000),
             _ => 2_000 + self.random_below(5_000),
-        }
-    }
-
-    /// Returns a duration close to one of the cluster's timeouts, and at most `longest_ms`.
-    fn duration_near_a_timeout(&mut self, longest_ms: u64) -> u64 {
-        let (raft, loss_ms) = (raft::Timing::default(), self.workload.loss_timeout_ms);
-        let lease_ms = LEASE_TIMING.run_lease_ms(loss_ms);
-        let mut timeouts = vec![
-            raft.lease_ms,
-            raft.election_ms,
-            LEASE_TIMING.suspect_ms,
-            LEASE_TIMING.lease_ms,
-            LEASE_TIMING.lease_ms + LEASE_TIMING.stop_deadline_ms,
-            self.tolerated_silence_ms(),
-            loss_ms,
-            lease_ms,
-            lease_ms + 2_000,
-            lease_ms + WATCHDOG_TIMEOUT_MS,
-            loss_ms + MSGWAIT_MS,
-            LONGEST_LEASE_MS,
-            raft.write_deadline_ms,
-        ];
-        timeouts.retain(|ms| *ms <= longest_ms);
-        (self.random.pick(&timeouts) + self.random_below(300) - 150).min(longest_ms)
-    }
-
-    /// One node or all of them lose the network for less than the loss timeout. Returns for how
-    /// long.
-    fn interrupt_network(&mut self, n: usize) -> u64 {
-        let duration_ms = self.duration_near_a_timeout(self.tolerated_silence_ms() - 100);
-        let of_all = self.one_in(2);
-        for m in (0..self.nodes.len()).filter(|m| of_all || *m == n) {
-            self.inject_fault(Fault::CutSymmetric, m, duration_ms);
-        }
-        // Sometimes stall the disks too, to check that leases do not depend on them.
-        if self.one_in(3) {
-            self.inject_fault(Fault::Storage, n, MAX_MESSAGE_DELAY_MS);
-        }
-        self.count_fault("network: interruption", n);
-        duration_ms
-    }
-
-    pub(super) fn on_fault(&mut self) {
-        let (mix, n) = (self.faults.mix, self.random_node());
-        self.faults.changed_at = self.now;
-        // Leases are longer at cluster level 3, and so are the faults.
-        let stretch = if self.has_takeover() { 3 } else { 1 };
-        let mut duration_ms = 200 + self.random_below(stretch * 6_000);
-        let (faults, gap_ms): (&[Fault], u64) = match mix {
-            FaultMix::Anything => (&GENERAL_FAULTS, 2_500),
-            FaultMix::Elections => (&ELECTION_FAULTS, 900),
-            FaultMix::Fencing => (&FENCING_FAULTS, 2_500),
-            FaultMix::Late => (&LATE_MESSAGE_FAULTS, 2_500),
-            FaultMix::Voters => (&VOTER_FAULTS, 1_500),
-            FaultMix::Timeouts => (&TIMEOUT_FAULTS, 2_500),
-            FaultMix::Outages => (&OUTAGE_FAULTS, 700),
-            FaultMix::Harmless => (&[], 700),
-        };
-        let mut next = self.now + 200 + self.random_below(stretch * gap_ms);
-        if mix == FaultMix::Timeouts {
-            duration_ms = self.duration_near_a_timeout(u64::MAX);
-            next += duration_ms;
-        }
-        if mix == FaultMix::Outages {
-            let lease_ms = LEASE_TIMING.run_lease_ms(self.workload.loss_timeout_ms);
-            duration_ms = lease_ms + 2_000 + self.random_below(15_000);
-            next += duration_ms;
-            if self.nodes[n].up && self.one_in(3) {
-                let class = self.inject_fault(Fault::Kill, n, 0);
-                self.count_fault(class, n);
-            }
-        }
-        if mix == FaultMix::Harmless {
-            next += self.interrupt_network(n) + 1_000;
-        } else {
-            let fault = self.random.pick(faults);
-            let class = self.inject_fault(fault, n, duration_ms);
-            self.count_fault(class, n);
-        }
-        if next < self.faults.to {
-            self.schedule_at(next, SimEvent::Fault);
         }
     }
 
@@ -468,7 +303,8 @@ impl World {
 
     /// Permanently removes a node from a quiet cluster, possibly during an administrator's request.
     /// With no other faults, recovery must be fast.
-    pub(super) fn lose_node_permanently(&mut self) {
+    pub(super) fn lose_node_permanently(&mut self, seed: u64) {
+        self.random = Random::new(seed);
         let mut members: Vec<usize> = (0..self.nodes.len()).collect();
         members.retain(|n| self.nodes[*n].standing == Standing::Member);
         let n = members.swap_remove(self.random_below(members.len() as u64) as usize);

@@ -52,6 +52,10 @@ pub(super) fn generate(random: &mut Random, base: Scenario) -> (Scenario, Worklo
         ..base
     };
     let has_remote = !two_node && (fencing == Fencing::Off || fencing == power) && random.one_in(5);
+    let last_level = match random.one_in(5) {
+        true => Level::OWNERSHIP,
+        false => Level::MAX_SUPPORTED,
+    };
     let mut workload = Workload {
         services: BTreeMap::new(),
         group: Vec::new(),
@@ -67,9 +71,9 @@ pub(super) fn generate(random: &mut Random, base: Scenario) -> (Scenario, Worklo
         has_spare: !two_node && !scenario.witness && random.one_in(2),
         first_level: match scenario.raised {
             true => Level(random.pick(&[1, 2])),
-            false => Level::OWNERSHIP,
+            false => last_level,
         },
-        last_level: Level::OWNERSHIP,
+        last_level,
     };
     let singles = add_services(random, &scenario, &mut workload);
     add_constraints(random, &scenario, &singles, &mut workload);

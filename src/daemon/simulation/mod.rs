@@ -1,7 +1,7 @@
 //! Deterministic simulation of whole nodes: the daemon's state machines and its Raft, from openraft
 //! down to the store, with a faulty network, disks, agents and fence devices.
 //!
-//! Inputs: a seed and a scenario.
+//! Inputs: a seed and a scenario, or a fault script.
 //! Outputs: a report with the first violation, counters and a digest of the trace.
 //! Side effects: none; a seed reproduces its run bit for bit.
 //!
@@ -21,12 +21,15 @@ mod log_checks;
 mod network;
 mod node;
 mod operator;
+mod operator_fencing;
+mod plan;
 mod random;
 mod remote;
 mod replica;
 mod replication;
 mod requests;
 mod scenario;
+mod script;
 mod services;
 mod shutdown;
 mod terms;
@@ -39,7 +42,8 @@ pub use scenario::{GENERATED, SCENARIOS, Scenario, TAKEOVER_SCENARIOS, Takeover}
 pub use world::{Counters, LeaderCpuTime};
 
 use crate::seeded::{self, Bug};
-use world::World;
+use script::Script;
+use world::{Source, World};
 
 /// The result of one seed.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
@@ -79,11 +83,20 @@ impl SeedReport {
 /// burst. If `scenario` is `None`, the seed selects the scenario.
 pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) -> SeedReport {
     let scenario = scenario.unwrap_or_else(|| Scenario::for_seed(seed));
-    let mut world = World::new(seed, scenario, minutes, traced);
+    simulate(Source::Seed(seed, scenario, minutes), traced).0
+}
+
+/// Runs to the end or to the first violation, and returns the script of that run too.
+fn simulate(source: Source, traced: bool) -> (SeedReport, Script) {
+    let minutes = match source {
+        Source::Seed(_, _, minutes) => minutes,
+        Source::Script(..) => 0,
+    };
+    let mut world = World::new(source, traced);
     let violation = crate::raft::simulated::with_wake_order(|| world.run());
-    SeedReport {
-        seed,
-        scenario: scenario.name,
+    let report = SeedReport {
+        seed: world.script.seed,
+        scenario: world.script.scenario.name,
         minutes,
         wrong: violation,
         digest: world.digest(),
@@ -91,7 +104,8 @@ pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) ->
         work: world.work.take(),
         trace: world.trace_lines.take().unwrap_or_default(),
         counters: world.counters,
-    }
+    };
+    (report, world.script)
 }
 
 /// Returns the report of the first seed that detects a seeded bug, if any. Seeds that also fail

@@ -3,13 +3,10 @@
 
 mod state;
 
-use self::state::OperatorCommand;
-pub(super) use self::state::{Operator, OperatorTask};
-use super::faults::FaultMix;
+pub(super) use self::state::{Operator, OperatorCommand, OperatorTask};
 use super::network::NetMessage;
 use super::node::{Standing, node_index};
 use super::requests;
-use super::scenario::Takeover;
 use super::workload::GROUP;
 use super::world::{DaemonEvent, World};
 use super::writes::Waiter;
@@ -18,11 +15,12 @@ use crate::cib::status::cleanup::resources_to_clean;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record;
 use crate::coordinator::ownership;
+use crate::lifecycle::VoteRemoval;
 use crate::node::reports::flatten_transactions;
-use crate::raft::{ClusterChange, Level, MemberRole, Outcome, TokenRecord};
+use crate::raft::{self, ClusterChange, Level, MemberRole, Outcome, TokenRecord};
 use crate::service::{cleanup, live_status, removal};
 use crate::terms::{NodeId, Term};
-use crate::{coordinator, executor, fencer};
+use crate::{coordinator, executor};
 
 /// Interval between cleanups after a burst in which an agent failed.
 const CLEANUP_INTERVAL_MS: u64 = 10_000;
@@ -39,28 +37,10 @@ impl World {
         self.schedule_client_action(1_000);
     }
 
-    /// Chooses the commands for the next burst. Each burst uses only some of them, so that many
-    /// bursts give the cluster no reason to stop anything.
+    /// Prepares for the next burst.
     pub(super) fn prepare_operator(&mut self) {
-        use OperatorCommand::*;
-        let mut commands = match self.scenario.takeover {
-            Takeover::Interruptions => Vec::new(),
-            Takeover::Off | Takeover::Faults => vec![Standby, Move],
-            Takeover::Mixed => vec![Standby, Move, SetAttribute, DeleteHistory],
-            Takeover::Generated => {
-                let mut all = vec![SetAttribute, PushSavedCib, DeleteHistory, Cleanup, Refresh];
-                all.extend([Reload, Maintenance]);
-                if self.faults.mix != FaultMix::Harmless && self.one_in(2) {
-                    all.extend([Standby, Move, Shutdown, Join]);
-                }
-                all.push(Remove);
-                all.retain(|_| self.random.one_in(2));
-                all
-            }
-        };
-        commands.extend([Increment; 8]);
-        self.operator.commands = commands;
         self.operator.has_changed_voters = false;
+        self.operator.fencing.clear();
         let newest = &self.checks.log.newest;
         self.operator.saved = (newest.level() >= Level::OWNERSHIP).then(|| newest.cib.clone());
     }
@@ -75,7 +55,7 @@ impl World {
             && !node.daemon.shutdown.is_requested()
     }
 
-    /// Runs one command through a random node.
+    /// Continues the unfinished tasks through a random node.
     pub(super) fn on_client(&mut self) {
         let (n, is_busy) = (self.random_node(), self.faults.is_busy(self.now));
         let after = 100 + self.random_below(700);
@@ -87,13 +67,8 @@ impl World {
         // may take effect late. Every later action therefore repeats the check.
         let task = self.unfinished_operator_task(n);
         let task = task.filter(|it| !is_busy || matches!(it, OperatorTask::RaiseLevel));
-        if let Some(task) = task {
-            if !self.has_pending_writes() {
-                self.perform_task(n, task);
-            }
-        } else if is_busy {
-            let command = self.random.pick(&self.operator.commands);
-            self.run_command(n, command);
+        if let Some(task) = task.filter(|_| !self.has_pending_writes()) {
+            self.perform_task(n, task);
         }
         // Without fencing, only a cleanup retries a failed stop.
         let is_due = self.now >= self.operator.cleaned_at.max(self.faults.to) + CLEANUP_INTERVAL_MS;
@@ -106,8 +81,8 @@ impl World {
     /// Returns what the operator must still do, as seen from this node.
     pub(super) fn unfinished_operator_task(&self, n: usize) -> Option<OperatorTask> {
         let state = &self.nodes[n].view.state;
-        // A lost node with ownership entries keeps the cluster below level 3.
-        let is_held_back = state.level() == Level::PROTOBUF
+        // A lost node with ownership entries keeps the cluster from rising above level 2.
+        let is_held_back = state.level() >= Level::PROTOBUF
             && self.lost_node.is_some_and(|(m, _)| {
                 let id = self.nodes[m].id.to_string();
                 ownership::owners_on(&state.cib, &id).next().is_some()
@@ -160,15 +135,13 @@ impl World {
             OperatorTask::RebootFencedNode(m) => self.power_off(m, "reboot"),
             OperatorTask::ConfirmLoss(m) => {
                 self.record_proven_loss(m);
-                let (target, client) = (self.nodes[m].name.clone(), "crm".into());
-                let confirm = fencer::Command::Confirm { target, client };
-                self.step_fencer(n, fencer::Event::Command(Box::new(confirm)));
+                self.confirm_loss(n, m);
             }
             OperatorTask::SetAttribute(m) => self.set_marker(m),
         }
     }
 
-    fn run_command(&mut self, n: usize, command: OperatorCommand) {
+    pub(super) fn run_command(&mut self, n: usize, command: OperatorCommand) {
         use OperatorCommand::*;
         let hosts = self.scenario.nodes - u32::from(self.scenario.witness);
         let (host, is_on) = (self.random_below(hosts.into()) as usize, self.one_in(2));
@@ -199,7 +172,8 @@ impl World {
             Shutdown if self.one_in(3) => return self.shut_down(n),
             Remove => return self.remove_node(n),
             Join => return self.admit_spare(n),
-            SetAttribute | Reload | Shutdown => return,
+            Fence if host != n && self.one_in(3) => return self.fence_by_operator(n, host),
+            SetAttribute | Reload | Shutdown | Fence => return,
         };
         self.client_write(n, write);
     }
@@ -302,12 +276,14 @@ impl World {
         self.trace(format_args!("{} makes {id} a {role}", n + 1));
         self.spawn(n, |raft| async move {
             let state = raft.barrier().await.ok()?;
-            if !role.votes() {
+            if role.votes() {
+                let change = ClusterChange::SetRole { id, role };
+                raft.change(change).await.ok()?;
+            } else {
                 raft.check_majority_without(&state, id).await.ok()?;
+                let demotion = raft::remove_vote(&raft, &state, id, VoteRemoval::Demote);
+                demotion.await.ok()?;
             }
-            raft.change(ClusterChange::SetRole { id, role })
-                .await
-                .ok()?;
             None
         });
     }
@@ -317,16 +293,15 @@ impl World {
         let Some(target) = self.operator.removable.filter(|it| *it != n) else {
             return;
         };
-        let (id, now_s) = (self.nodes[target].id, self.wall_s());
+        let id = self.nodes[target].id;
         self.operator.has_changed_voters = true;
         self.spawn(n, |raft| async move {
             raft.barrier().await.ok()?;
             removal::check_stopped(&raft, id, "").await.ok()?;
             let state = raft.barrier().await.ok()?;
             raft.check_majority_without(&state, id).await.ok()?;
-            raft.change(ClusterChange::Remove { id, now_s })
-                .await
-                .ok()?;
+            let removal = raft::remove_vote(&raft, &state, id, VoteRemoval::Remove);
+            removal.await.ok()?;
             None
         });
     }

@@ -298,6 +298,9 @@ impl World {
         let level = view.state.level();
         if level > std::mem::replace(&mut view.announced_level, level) {
             self.step_presence(n, presence::Event::Level(level.0));
+            if level.0 >= crate::lifecycle::LEVEL {
+                self.nodes[n].daemon.machine.use_lifecycle();
+            }
             if level >= Level::OWNERSHIP {
                 self.step_node(n, Event::OwnershipKept);
             }

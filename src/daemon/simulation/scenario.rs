@@ -29,7 +29,7 @@ pub struct Scenario {
     /// Whether the cluster level is raised during the run, switching from leader-granted to
     /// voter-granted leases.
     pub raised: bool,
-    /// Whether the cluster is at level 3 and, if so, which faults are injected.
+    /// Whether the cluster is at level 3 or higher and, if so, which faults are injected.
     pub takeover: Takeover,
 }
 
@@ -299,7 +299,7 @@ impl Scenario {
         let more = (0..self.more).map(|n| (format!("more{n}"), single));
         let last_level = match self.takeover {
             Takeover::Off => Level::PROTOBUF,
-            _ => Level::OWNERSHIP,
+            _ => Level::MAX_SUPPORTED,
         };
         let power = Fencing::Power {
             slowest_ms: 300,

@@ -13,13 +13,15 @@ use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
 use crate::executor;
 use crate::node::Event;
 use crate::stop::{
-    ShutdownOutcome, ShutdownProgress, ShutdownSnapshot, ShutdownStep, UnmanagedCache,
+    ShutdownOutcome, ShutdownProgress, ShutdownSnapshot, ShutdownStep, UnmanagedCache, depart,
     find_unfulfilled, find_unprobed, has_shutdown_request,
 };
 use crate::terms::Verb;
 
 /// How long a shutdown may take; much less than in production, so that runs stay short.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long a voter stays for other nodes; also much less than in production.
+const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout of the writes of a shutdown.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a reload waits for the longer address lease, for running operations, and for another
@@ -137,6 +139,8 @@ impl World {
         self.step_executor(n, executor::Event::Leaving);
         let node = &mut self.nodes[n];
         node.daemon.shutdown = Shutdown::Exiting;
+        let lease = node.daemon.presence.snapshot(node.local_time(self.now));
+        let incarnation = lease.incarnation;
         let is_idle = node.daemon.executor.active().is_empty();
         let (guarded, is_approved) = (node.guard.resources(), node.daemon.may_leave);
         let mut is_recorded = is_approved && !stops_locally && node.daemon.accepts_commands;
@@ -157,6 +161,7 @@ impl World {
             {
                 outcome = ShutdownOutcome::Incomplete;
             }
+            depart(&raft, incarnation, DEPARTURE_TIMEOUT, |_| {}).await;
             if raft.leadership().borrow().mine {
                 let _ = raft.step_down(None).await;
             }

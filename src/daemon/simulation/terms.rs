@@ -365,6 +365,10 @@ impl World {
             // term; see `check_single_sole_voter`.
             return;
         }
+        // An operator's request has no term.
+        if (self.operator.fencing.values()).any(|(target, _)| *target == victim) {
+            return;
+        }
         let newest = self.checks.terms.newest_start;
         let delegated_term = self.checks.terms.delegated.get(&(n, victim)).copied();
         let known_term = self.nodes[n].view.term.max(delegated_term.unwrap_or(0));

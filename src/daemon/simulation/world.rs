@@ -11,9 +11,11 @@ use super::generate::generate;
 use super::network::NetMessage;
 use super::node::{LEASE_TIMING, Node, Standing};
 use super::operator::Operator;
+use super::plan::Planner;
 use super::random::Random;
 use super::remote::{RemoteEvent, RemoteLinks};
 use super::scenario::{Scenario, Takeover};
+use super::script::{BurstScript, Script, Step};
 use super::shutdown::DaemonExit;
 use super::workload::{Fencing, Workload};
 use super::writes::WriteKey;
@@ -72,7 +74,7 @@ pub(super) enum SimEvent {
     /// A service that is shutting down exits.
     ServiceEnds(usize, String),
     DeviceActs(usize, DeviceAction),
-    Fault,
+    Step(Step),
     Client,
     /// A node loses power permanently.
     Lost(usize),
@@ -80,6 +82,14 @@ pub(super) enum SimEvent {
     Crash(usize, &'static str),
     /// An ongoing fault ends.
     Heals(u64),
+}
+
+/// Where the faults of a run come from.
+pub(super) enum Source {
+    /// They are drawn from a seed, for this many simulated minutes.
+    Seed(u64, Scenario, u64),
+    /// They are replayed. Timing variant 0 repeats the original run while the code is the same.
+    Script(Script, u64),
 }
 
 /// Event counts of a run.
@@ -129,8 +139,14 @@ pub(super) struct World {
     pub(super) operator: Operator,
     pub(super) remote_links: RemoteLinks,
     pub(super) faults: Faults,
-    /// No burst of faults starts after this time.
-    until: u64,
+    /// The bursts so far, or those to replay.
+    pub(super) script: Script,
+    /// The number of bursts that have been scheduled.
+    bursts: usize,
+    /// `None` while a script is replayed.
+    planner: Option<Planner>,
+    /// Varies latencies and durations between replays of a script.
+    pub(super) timing_variant: u64,
     /// The permanently lost node, and the deadline for recovering its resources.
     pub(super) lost_node: Option<(usize, u64)>,
     pub(super) checks: Checks,
@@ -157,7 +173,14 @@ const MAX_EVENTS_PER_SECOND: u64 = 100_000;
 const STABLE_PERIOD_MS: u64 = 4_000;
 
 impl World {
-    pub(super) fn new(seed: u64, scenario: Scenario, minutes: u64, traced: bool) -> Self {
+    pub(super) fn new(source: Source, traced: bool) -> Self {
+        let (script, minutes, timing_variant) = match source {
+            Source::Seed(seed, scenario, minutes) => {
+                (Script::new(scenario, seed), Some(minutes), 0)
+            }
+            Source::Script(script, variant) => (script, None, variant),
+        };
+        let (seed, scenario) = (script.seed, script.scenario);
         let mut random = Random::new(seed);
         let (scenario, workload) = match scenario.takeover {
             Takeover::Generated => generate(&mut random, scenario),
@@ -180,7 +203,10 @@ impl World {
             operator: Operator::default(),
             remote_links: RemoteLinks::default(),
             faults: Faults::default(),
-            until: minutes.saturating_mul(60_000),
+            script,
+            bursts: 0,
+            planner: None,
+            timing_variant,
             lost_node: None,
             checks: Checks::default(),
             counters: Counters::default(),
@@ -188,6 +214,14 @@ impl World {
             digest: 0xcbf2_9ce4_8422_2325,
             trace_lines: traced.then(Vec::new),
         };
+        world.planner = minutes.map(|minutes| Planner {
+            random: Random::new(!seed),
+            scenario,
+            machines: world.nodes.len(),
+            loss_timeout_ms: world.workload.loss_timeout_ms,
+            tolerated_ms: world.tolerated_silence_ms(),
+            until: minutes.saturating_mul(60_000),
+        });
         if scenario.takeover == Takeover::Generated {
             let workload = world.workload.clone();
             world.trace(format_args!("{scenario:?} {workload:?}"));
@@ -205,6 +239,35 @@ impl World {
         world.start_operator();
         world.schedule_early_burst();
         world
+    }
+
+    /// Returns the script's next burst, which is drawn now unless the script is replayed.
+    pub(super) fn next_burst(&mut self, is_early: bool) -> Option<BurstScript> {
+        let is_first = self.bursts == 0;
+        if let Some(planner) = &mut self.planner
+            && (is_first && self.scenario.more == 0 || self.now < planner.until)
+        {
+            self.script.bursts.push(planner.burst(is_early, is_first));
+        }
+        let burst = self.script.bursts.get(self.bursts).cloned()?;
+        self.bursts += 1;
+        Some(burst)
+    }
+
+    /// Schedules the script's next burst or its permanent loss, and returns whether there is one.
+    fn continue_script(&mut self) -> bool {
+        if self.schedule_next_burst() {
+            return true;
+        }
+        if self.lost_node.is_some() || !self.survives_a_loss() {
+            return false;
+        }
+        if let Some(planner) = &mut self.planner {
+            self.script.loss = planner.loss();
+        }
+        let loss = self.script.loss;
+        loss.inspect(|seed| self.lose_node_permanently(*seed))
+            .is_some()
     }
 
     pub(super) fn next_random(&mut self) -> u64 {
@@ -336,16 +399,8 @@ impl World {
                     let violation = self.check_final_state();
                     // A failure or a stop budget may just have expired, which causes more work.
                     let waits = violation.as_ref().is_some_and(|w| w.starts_with('L'));
-                    let is_first = self.faults.to == 0 && self.scenario.more == 0;
-                    if violation.is_none() && (is_first || self.now < self.until) {
-                        self.schedule_next_burst();
-                    } else if self.lost_node.is_none()
-                        && violation.is_none()
-                        && self.survives_a_loss()
-                        && (self.scenario.more > 0 || self.random_below(2) == 0)
-                    {
-                        self.lose_node_permanently();
-                    } else if !waits || self.now >= self.settle_deadline() {
+                    let continues = violation.is_none() && self.continue_script();
+                    if !continues && (!waits || self.now >= self.settle_deadline()) {
                         return violation.inspect(|_| self.show_status());
                     }
                     quiet_since = None;
@@ -460,7 +515,7 @@ impl World {
             SimEvent::Demoted(n, _, rsc) => self.demote_service(n, &rsc),
             SimEvent::ServiceEnds(n, rsc) => self.on_service_exit(n, rsc),
             SimEvent::DeviceActs(n, action) => self.on_device_action(n, action),
-            SimEvent::Fault => self.on_fault(),
+            SimEvent::Step(step) => self.on_step(step),
             SimEvent::Heals(id) => self.heal_fault(id),
             SimEvent::Client => self.on_client(),
             SimEvent::Lost(n) => {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::simulation::fencing::FenceDeviceBehavior;
 
 /// The mix of faults in a burst.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
 pub(in crate::simulation) enum FaultMix {
     /// All fault classes are about equally likely.
     #[default]
@@ -42,8 +42,8 @@ pub(super) enum OngoingFault {
 }
 
 /// A kind of fault, without its target node.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Fault {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+pub(in crate::simulation) enum Fault {
     Kill,
     Pause,
     PowerOff,

@@ -1,24 +1,27 @@
 //! The simulated operator's commands and tasks.
 
+use std::collections::BTreeMap;
+
 use crate::cib::Cib;
+use crate::service::fencing::LoggedFencing;
 
 /// What the operator remembers.
 #[derive(Debug, Default)]
 pub(in crate::simulation) struct Operator {
     /// When `level-limit` is raised.
     pub(super) raises_at: u64,
-    /// The commands to choose from in this burst.
-    pub(super) commands: Vec<OperatorCommand>,
     /// The CIB as saved before this burst.
     pub(super) saved: Option<Cib>,
     /// The only node that is ever removed.
     pub(super) removable: Option<usize>,
     pub(in crate::simulation) has_changed_voters: bool,
     pub(super) cleaned_at: u64,
+    /// The operator's fencing requests that have no result, by tag, each with its target.
+    pub(in crate::simulation) fencing: BTreeMap<String, (usize, Option<LoggedFencing>)>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum OperatorCommand {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+pub(in crate::simulation) enum OperatorCommand {
     Increment,
     SetAttribute,
     PushSavedCib,
@@ -32,6 +35,7 @@ pub(super) enum OperatorCommand {
     Shutdown,
     Remove,
     Join,
+    Fence,
 }
 
 /// What the operator must still do before the cluster can settle.
