@@ -3,6 +3,8 @@
 //! `SYSTOLE_SIM_SEEDS` sets the number of seeds, `SYSTOLE_SIM_FROM` the first one.
 
 use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use systole::daemon::simulation::{
     GENERATED, SCENARIOS, TAKEOVER_SCENARIOS, find_detecting_seed, find_detecting_seed_in, run,
@@ -16,24 +18,43 @@ fn number(name: &str, usual: u64) -> u64 {
         .unwrap_or(usual)
 }
 
-/// Bugs that take many seeds to detect; they are searched for only if `SYSTOLE_SIM_BUG_SEEDS` is
-/// set.
-const RARE: [Bug; 14] = [
-    Bug::OldTermWrites,
-    Bug::CondemnForgotten,
-    Bug::AckBeforeFsync,
-    Bug::LeaseWithoutMajority,
-    Bug::FenceFailureIsSuccess,
-    Bug::LostOrdersKept,
-    Bug::NoAbort,
-    Bug::NeverSuspect,
-    Bug::StopDeadlineForgotten,
-    Bug::StartUnrecorded,
-    Bug::FenceTimeoutIsSuccess,
+/// Bugs that neither a script nor the first seeds detect; they are searched for only if
+/// `SYSTOLE_SIM_BUG_SEEDS` is set.
+const RARE: [Bug; 6] = [
+    Bug::DemotedLeaderStays,
+    Bug::DemotedVoterRefuses,
     Bug::OldFenceAccepted,
-    Bug::GuardForgets,
+    Bug::OldTermWrites,
+    Bug::TermNotTold,
     Bug::VoteWithinLease,
 ];
+
+/// Returns the fault script that provokes a seeded bug, if it has one.
+fn script_for(bug: Bug) -> Option<PathBuf> {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/scripts");
+    Some(scripts.join(format!("{bug:?}.txt"))).filter(|path| path.exists())
+}
+
+/// Asserts that a bug's script passes, and that it fails with the bug in one of its timings.
+#[allow(clippy::disallowed_methods, reason = "it runs the program under test")]
+fn check_script(bug: Bug, script: &Path) {
+    let replay = |timing: u32, more: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_systole"));
+        command.args(["lab", "sim", "--seeds", "1", "--from", &timing.to_string()]);
+        let status = command.arg("--script").arg(script).args(more).status();
+        status.expect("the program runs").code()
+    };
+    let name = format!("{bug:?}");
+    let timing = (1..=40).find(|timing| replay(*timing, &["--bug", &name]) == Some(1));
+    let timing = timing.unwrap_or_else(|| panic!("its script no longer provokes {name}"));
+    assert_eq!(replay(timing, &[]), Some(0), "{name} fails without the bug");
+}
+
+#[test]
+fn script_finds_its_bug() {
+    let bug = Bug::FenceFailureIsSuccess;
+    check_script(bug, &script_for(bug).expect("it has a script"));
+}
 
 #[test]
 fn invariants_hold_under_faults() {
@@ -119,6 +140,10 @@ fn generated_runs_find_each_seeded_bug_in_takeover() {
     let most = number("SYSTOLE_SIM_BUG_SEEDS", 300);
     let mut missed = Vec::new();
     for bug in Bug::TAKEOVER {
+        if let Some(script) = script_for(bug) {
+            check_script(bug, &script);
+            continue;
+        }
         let found = find_detecting_seed_in(Some(GENERATED), bug, 1..=most, 0);
         println!(
             "{bug:?}: {:?}",
@@ -135,7 +160,13 @@ fn each_seeded_bug_is_found() {
     let most = number("SYSTOLE_SIM_BUG_SEEDS", 64);
     let (mut table, mut missed, mut count) = (String::new(), Vec::new(), 0);
     let all = std::env::var_os("SYSTOLE_SIM_BUG_SEEDS").is_some();
-    for bug in Bug::ALL {
+    let bugs = [&Bug::ALL[..], &Bug::MEMBERSHIP].concat();
+    for bug in bugs.iter().copied() {
+        if let Some(script) = script_for(bug) {
+            check_script(bug, &script);
+            count += 1;
+            continue;
+        }
         let rare = RARE.contains(&bug);
         if rare && !all {
             continue;
@@ -157,6 +188,6 @@ fn each_seeded_bug_is_found() {
             missed.push(bug);
         }
     }
-    println!("{count} of {} found", Bug::ALL.len());
+    println!("{count} of {} found", bugs.len());
     assert!(missed.is_empty(), "{missed:?} of:\n{table}");
 }
