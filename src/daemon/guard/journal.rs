@@ -100,7 +100,8 @@ impl Journal {
     }
 
     /// Records a run lease that a hung guard has missed, so that its successor does not take it
-    /// for expired. The short lease stays as it is, because the gate may have closed.
+    /// for expired. The short lease stays as it is, because the gate may have closed. `keep` would
+    /// lift that gate, so only a running guard may turn it on.
     pub(super) fn extend_run_lease(dir: &Path, current: Lease) -> Option<()> {
         let path = Self::lease_file(dir);
         let text = fs::read_to_string(&path).ok()?;
@@ -109,7 +110,7 @@ impl Journal {
         let lease = Lease {
             until: recorded.until.max(current.until),
             stop_by: recorded.stop_by.max(current.stop_by),
-            keep: current.keep,
+            keep: recorded.keep && current.keep,
             heard: recorded.heard,
         };
         write_lease_line(&create(&path).ok()?, due.parse().ok()?, lease).ok()
@@ -218,5 +219,30 @@ impl Journal {
         }
         self.written_lease = Some((due, lease));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missed_lease_does_not_lift_the_gate() {
+        let dir = tempfile::tempdir().unwrap();
+        let lease = |until, keep| Lease {
+            until,
+            stop_by: until,
+            keep,
+            heard: until,
+        };
+        let path = Journal::lease_file(dir.path());
+        write_lease_line(&create(&path).unwrap(), 0, lease(1_000, false)).unwrap();
+        Journal::extend_run_lease(dir.path(), lease(4_000, true)).unwrap();
+        let text = fs::read_to_string(&path).unwrap();
+        let extended: Lease = serde_json::from_str(text.split_once(' ').unwrap().1).unwrap();
+        assert_eq!(
+            (extended.until, extended.heard, extended.keep),
+            (4_000, 1_000, false)
+        );
     }
 }
