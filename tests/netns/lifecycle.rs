@@ -64,12 +64,15 @@ fn end_of_quorum_kills_no_service() {
 
 fn voter_stays_for_a_node_that_is_shutting_down() {
     let lab = lab_of(3, false);
-    let pinned = "location only slow rule -inf: #uname ne host2\n";
-    let it = Logged::start(&lab, &[NO_FENCING, SLOW, pinned], &["start slow host2"]);
+    // Two stops in sequence outlast the 10 s after which an idle node exits.
+    let pinned = "location only slow rule -inf: #uname ne host2\n\
+                  primitive app ocf:systole:logged params log=LOG ticks=TICKS\n\
+                  group both slow app\n";
+    let it = Logged::start(&lab, &[NO_FENCING, SLOW, pinned], &["start app host2"]);
     it.cluster.await_level(30_000).unwrap();
     it.end_daemon("host3", Signal::TERM);
     it.cluster.signal_daemon("host2", Signal::TERM).unwrap();
-    let is_stopping = || it.read("actions").contains("stop slow host2");
+    let is_stopping = || it.read("actions").contains("stop app host2");
     it.cluster.wait("the stop", 60_000, is_stopping).unwrap();
     it.end_daemon("host1", Signal::TERM);
     let ticks = it.read("ticks");
