@@ -1,11 +1,14 @@
-//! Operations in progress and their remaining time. A new transition starts only after the previous
-//! one has finished, so a hung start delays other resources.
+//! Operations in progress, their remaining time, and the resources that wait for them.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
+
+use systole_cluster::coordinator::{conflicts, restart_backoff};
 
 use crate::{
-    policy::{NodeIdx, RscIdx, facts::Facts},
-    terms::{Verb, span},
+    cib::Cib,
+    graph::NodeRef,
+    policy::{NodeIdx, Outcome, RscIdx, facts::Facts},
+    terms::{OpKey, Verb, span},
 };
 
 /// An operation recorded as pending.
@@ -68,20 +71,35 @@ pub(crate) fn pending_of(facts: &Facts, rsc: RscIdx) -> Option<PendingOperation>
         .then(|| pending_operation(facts, rsc, &pending.task, pending.node, facts.now_s))
 }
 
-/// Returns the pending resource operation with the most time left until its timeout.
-pub(crate) fn longest_pending(facts: &Facts, now_s: i64) -> Option<PendingOperation> {
-    let of = |rsc: RscIdx| {
-        let pending = facts.rscs[rsc].pending.as_ref()?;
-        let recurring = pending.task == Verb::Monitor;
-        (!recurring).then(|| pending_operation(facts, rsc, &pending.task, pending.node, now_s))
-    };
-    let left_ms = |it: &PendingOperation| {
-        let elapsed_ms = it.elapsed_s.unwrap_or(0).saturating_mul(1000);
-        i64::try_from(it.timeout_ms)
-            .unwrap_or(i64::MAX)
-            .saturating_sub(elapsed_ms)
-    };
-    facts.rscs.indexes().filter_map(of).max_by_key(left_ms)
+/// Returns, by configured id, what the planned actions of each resource wait for: a pending
+/// operation or a restart backoff. The coordinator decides by the same rules.
+pub(crate) fn awaited_operations(cib: &Cib, outcome: &Outcome) -> BTreeMap<String, String> {
+    let facts = &outcome.facts;
+    let pending = facts.rscs.indexes().filter_map(|rsc| {
+        let node = &facts.nodes[facts.rscs[rsc].pending.as_ref()?.node];
+        let operation = pending_of(facts, rsc).filter(|_| node.online)?;
+        let key = OpKey::new(operation.rsc.as_str(), operation.task.clone(), 0);
+        let node = NodeRef {
+            name: node.name.clone(),
+            uuid: (*node.id).into(),
+        };
+        Some((conflicts::pending_action(&key, node), operation.to_string()))
+    });
+    let delayed = outcome.graph.actions().filter_map(|start| {
+        let left = span::readable(restart_backoff::remaining_ms(facts, start)?);
+        let rsc = &start.rsc.as_ref()?.id;
+        Some((
+            start.clone(),
+            format!("the restart backoff of {rsc} ({left} left)"),
+        ))
+    });
+    let (actions, operations): (Vec<_>, Vec<_>) = pending.chain(delayed).unzip();
+    let deferred = conflicts::deferred_actions(cib, &outcome.graph, &actions);
+    let waits = outcome.graph.actions().filter_map(|action| {
+        let operation = &operations[*deferred.get(&action.id)?];
+        Some((action.rsc.as_ref()?.id.base().to_owned(), operation.clone()))
+    });
+    waits.collect()
 }
 
 fn pending_operation(
@@ -111,8 +129,7 @@ fn pending_operation(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cib::Cib;
-    use crate::ops::facts::facts_of;
+    use crate::policy::{Input, schedule};
     use crate::xml::Limits;
 
     #[test]
@@ -120,16 +137,21 @@ mod tests {
         let text = "<cib validate-with='pacemaker-4.0' have-quorum='1' dc-uuid='1'><configuration><crm_config/>\
             <nodes><node id='1' uname='n1'/></nodes><resources>\
             <primitive id='db' class='ocf' provider='systole' type='Dummy'><operations>\
-            <op id='s' name='start' interval='0' timeout='60s'/></operations></primitive></resources><constraints/></configuration>\
+            <op id='s' name='start' interval='0' timeout='60s'/></operations></primitive>\
+            <primitive id='app' class='systemd' type='app'/><primitive id='mail' class='systemd' type='mail'/></resources>\
+            <constraints><rsc_order id='o' first='db' then='app'/></constraints></configuration>\
             <status><node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'>\
             <lrm id='1'><lrm_resources><lrm_resource id='db' class='ocf' provider='systole' type='Dummy'>\
             <lrm_rsc_op id='db_last_0' operation_key='db_start_0' operation='start' call-id='-1' rc-code='193' op-status='-1' \
             interval='0' transition-key='1:1:0:x' transition-magic='-1:193;1:1:0:x' last-rc-change='1000'/>\
             </lrm_resource></lrm_resources></lrm></node_state></status></cib>";
         let cib = Cib::parse(text, &Limits::CIB).expect("well-formed");
-        let operation = longest_pending(&facts_of(&cib), 1041).expect("an operation is pending");
+        let outcome = schedule(cib.root(), &Input::at(1041));
+        let waits = awaited_operations(&cib, &outcome);
+        assert!(!waits.contains_key("mail"));
+        let operation = pending_of(&outcome.facts, outcome.facts.rsc_by_id("db").unwrap()).unwrap();
         assert_eq!(
-            operation.to_string(),
+            waits["app"],
             "the start of db on n1 (in progress for 41s of at most 1m)"
         );
         let unknown = PendingOperation {
@@ -140,6 +162,5 @@ mod tests {
             unknown.to_string(),
             "the start of db on n1 (in progress for at most 1m)"
         );
-        assert_eq!(longest_pending(&facts_of(&Cib::empty()), 0), None);
     }
 }

@@ -5,20 +5,19 @@ use super::{
     degraded,
     explain::{self, ExplainContext},
     fencing_attempts::FencingAttempts,
-    pending_ops::{self, PendingOperation},
+    pending_ops,
     service::pending_state,
 };
 use crate::{
     cib::Cib,
     clock,
-    graph::Task,
     policy::{
         Input, NodeIdx, Outcome, RscIdx,
         facts::{Facts, FailedOp, NodeKind, ResourceKind, Rsc},
     },
     rpc::ClusterStatus,
     show::{self, PageEntry, Protection},
-    terms::{ExecStatus, OcfExit, OpKey, Role, Verb},
+    terms::{ExecStatus, OcfExit, OpKey, Role},
 };
 
 /// Seconds after which an operation in progress is listed as a problem.
@@ -86,7 +85,7 @@ pub fn find_problems(
         };
         ExplainContext::with_input(cib.clone(), input)
     };
-    let awaited = pending_ops::longest_pending(facts, clock::wall_s());
+    let mut awaited = None;
     for top in facts.top.iter().copied() {
         let (unhealthy, others): (Vec<RscIdx>, Vec<RscIdx>) = primitives_to_check(facts, top)
             .into_iter()
@@ -98,7 +97,7 @@ pub fn find_problems(
                 outcome,
                 top,
                 &unhealthy,
-                awaited.as_ref(),
+                awaited.get_or_insert_with(|| pending_ops::awaited_operations(cib, outcome)),
             ));
         }
         if lacks_promotion(facts, top) {
@@ -137,15 +136,6 @@ fn lacks_promotion(facts: &Facts, top: RscIdx) -> bool {
             .all(|it| it.role != Role::Promoted && it.pending.is_none() && it.flags.managed)
 }
 
-/// Whether the transition starts this primitive.
-fn will_start(outcome: &Outcome, xml_id: &str) -> bool {
-    let mut actions = outcome.graph.actions();
-    actions.any(|action| {
-        let rsc = action.rsc.as_ref();
-        action.task == Task::Resource(Verb::Start) && rsc.is_some_and(|it| it.id.base() == xml_id)
-    })
-}
-
 /// Describes the planned outcome for the unhealthy parts of a resource, using the sentences of
 /// `crm explain`.
 fn planned_outcome_problems(
@@ -153,7 +143,7 @@ fn planned_outcome_problems(
     outcome: &Outcome,
     top: RscIdx,
     unhealthy: &[RscIdx],
-    awaited: Option<&PendingOperation>,
+    awaited: &std::collections::BTreeMap<String, String>,
 ) -> Vec<ClusterProblem> {
     let same = |rsc: RscIdx| outcome.facts.rsc_by_id(facts.rscs[rsc].id.as_str());
     let Some(planned_top) = same(top) else {
@@ -165,7 +155,12 @@ fn planned_outcome_problems(
         _ => top,
     };
     let owner = &facts.rscs[owner].xml_id;
-    let awaited = awaited.filter(|_| will_start(outcome, owner.as_str()));
+    let awaited = (unhealthy.iter()).find_map(|it| {
+        let rsc = &facts.rscs[*it];
+        awaited
+            .get(rsc.xml_id.as_str())
+            .filter(|_| rsc.pending.is_none())
+    });
     let wait_suffix = |sentence: &str| match awaited {
         Some(it) if !sentence.contains("waiting for") => format!("; this waits for {it}"),
         _ => String::new(),

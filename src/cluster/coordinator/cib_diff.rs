@@ -248,6 +248,24 @@ pub(super) fn resources_of(state: &Element) -> Option<&Element> {
     state.child("lrm")?.child("lrm_resources")
 }
 
+/// Whether an `lrm_resource` has anything but a successful stop or a negative probe as its latest
+/// operation.
+pub(super) fn may_run(history: &Element) -> bool {
+    let call_id = |op: &&Element| op.get("call-id").and_then(|it| it.parse::<i64>().ok());
+    let ops = history
+        .children()
+        .filter(|it| it.get("interval") == Some("0"));
+    let ops = ops.filter(|it| it.get("operation") != Some("notify"));
+    // A pending operation has the call id -1.
+    let latest = ops.max_by_key(|op| call_id(op).filter(|id| *id >= 0).unwrap_or(i64::MAX));
+    latest.is_some_and(|op| {
+        !matches!(
+            (op.get("operation"), op.get("rc-code")),
+            (Some("stop"), Some("0")) | (Some("monitor"), Some("7"))
+        )
+    })
+}
+
 /// Finds elements among the children of an element in the old CIB. Changes mostly preserve the
 /// order of children, so each search starts after the previous match. Finding one new result among
 /// a thousand resources then takes a thousand steps, not a million.

@@ -1,6 +1,7 @@
-//! The coordinator state machine. It runs one transition at a time: plan, execute, and replan after
-//! a change. Every event ends in [`CoordinatorMachine::drive`], which re-evaluates the whole state
-//! and emits the effects that are due.
+//! The coordinator state machine: plan, execute, and replan after a change. A plan does not wait for
+//! running actions, so several transitions can run at once, on resources that do not conflict.
+//! Every event ends in [`CoordinatorMachine::drive`], which re-evaluates the whole state and emits
+//! the effects that are due.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,12 +9,13 @@ use std::sync::Arc;
 use super::abort::{Abort, Completion};
 use super::cib_diff::{self, CibChange, OpHistoryEntry};
 use super::join::{self, DesiredMembership, LossProof};
+use super::relations::Relations;
 use super::remote;
 use super::types::{
     ActionCommand, CommandAuthority, CoordinatorStatus, Effect, Event, FencingFailureReason,
     NodeLevelAction, PeerLiveness, Startup, WriteId,
 };
-use super::walk::{ConcurrencyLimits, GraphExecution};
+use super::walk::{self, GraphExecution, is_probe, is_stop_or_demote};
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
@@ -36,21 +38,25 @@ mod membership;
 mod moves;
 mod operator_fencing;
 mod ownership_check;
+mod planning;
 mod release;
 mod renamed;
 mod results;
 mod shutdown;
 mod startup;
+mod transition;
+mod unprobed;
+mod waves;
 
 use backoff::{PlanReason, RepeatTracker, SHUTDOWN_RETRY_MS};
 use interrupted::InterruptedCommand;
 use late_fencing::LateFencing;
-use ownership_check::{OwnershipCheck, is_pre_notification, is_stop_or_demote};
+use ownership_check::{OwnershipCheck, is_pre_notification};
+use planning::PlanRequest;
 #[doc(hidden)]
 pub use startup::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
-
-/// Delay before replanning after a policy engine panic, so that another node can take over.
-const PLAN_RETRY_MS: u64 = 5_000;
+use transition::{ActionRef, Transition};
+use waves::Waves;
 
 /// Static settings of the state machine.
 #[derive(Debug, Clone)]
@@ -88,7 +94,13 @@ pub struct CoordinatorMachine {
     removed_members: BTreeSet<NodeId>,
     /// The lease-expiry policy that each node reported.
     expiry_policies: BTreeMap<NodeId, LeaseExpiryPolicy>,
-    state: State,
+    /// The running transitions, by number.
+    transitions: BTreeMap<i64, Transition>,
+    /// The plan that the policy engine is computing.
+    planning: Option<PlanRequest>,
+    waves: Waves,
+    /// When to plan beside the running transitions, unless another result comes first.
+    follow_up_at: Option<Mono>,
     /// The reason for a pending policy engine run, if any.
     pending_plan: Option<PlanReason>,
     /// The reason for the last policy engine run.
@@ -104,7 +116,9 @@ pub struct CoordinatorMachine {
     /// Failed fencing attempts per node since the last success. // rules/cluster §12.1
     fencing_failures: BTreeMap<NodeName, u32>,
     /// Pending operations that another coordinator requested, as (node, resource).
-    foreign: BTreeSet<(String, String)>,
+    foreign: BTreeMap<(String, String), OpKey>,
+    /// The foreign and abandoned operations that plans take into account.
+    awaited_operations: BTreeSet<(String, OpKey)>,
     /// Commands that this coordinator abandoned because their node became unresponsive, keyed by
     /// (node, resource).
     abandoned: BTreeMap<(String, String), (OpKey, TransitionKey)>,
@@ -136,34 +150,6 @@ pub struct CoordinatorMachine {
     pub(super) utc_offset_s: i32,
 }
 
-#[derive(Debug)]
-enum State {
-    Idle,
-    Planning(u64),
-    Executing(Box<Transition>),
-}
-
-#[derive(Debug)]
-struct Transition {
-    number: i64,
-    began: Mono,
-    execution: GraphExecution,
-    abort: Option<Abort>,
-    /// This node's own shutdown, deferred until all other actions are done.
-    deferred_shutdown: Option<TransitionKey>,
-    /// Whether the graph shuts down a node.
-    has_shutdown: bool,
-    /// Whether the graph has pre-notifications.
-    has_notification: bool,
-    /// Whether anything other than a rejected command has aborted the transition.
-    has_new_input: bool,
-    /// Nodes that are going down because of an action in this graph. Only actions that have already
-    /// started are included.
-    downed: Vec<String>,
-    /// The incarnation that each started fencing action targets.
-    fencing_targets: BTreeMap<ActionId, FencingTarget>,
-}
-
 /// The incarnation that a fencing action targets. Successful fencing ends every incarnation that
 /// was seen before the fencing was requested. A node is therefore fenced only once, even if it
 /// restarted and became unresponsive again before the CIB recorded its new incarnation.
@@ -187,11 +173,11 @@ enum WritePurpose {
     /// Removes a node's expired ownership entries.
     Release(NodeId),
     /// Completes an action of the graph once committed.
-    Confirms(ActionId, i64),
+    Confirms(ActionRef),
     /// Outdates a node's unfencing. Its fencing is requested once that is committed.
     BeforeFencing(TransitionKey, NodeName),
     /// Records a member's fencing, and completes the action that requested it, if any.
-    Fenced(NodeId, Option<(ActionId, i64)>),
+    Fenced(NodeId, Option<ActionRef>),
     /// Updates the `have-watchdog` option.
     Watchdog,
     /// Records the DC and that the cluster has quorum.
@@ -218,7 +204,10 @@ impl CoordinatorMachine {
             operator_fencing: BTreeMap::new(),
             removed_members: BTreeSet::new(),
             expiry_policies: BTreeMap::new(),
-            state: State::Idle,
+            transitions: BTreeMap::new(),
+            planning: None,
+            waves: Waves::default(),
+            follow_up_at: None,
             pending_plan: None,
             last_plan_reason: PlanReason::StateChanged,
             repeats: RepeatTracker::default(),
@@ -229,7 +218,8 @@ impl CoordinatorMachine {
             recheck_at: None,
             transition_delay_until: None,
             fencing_failures: BTreeMap::new(),
-            foreign: BTreeSet::new(),
+            foreign: BTreeMap::new(),
+            awaited_operations: BTreeSet::new(),
             abandoned: BTreeMap::new(),
             interrupted: Vec::new(),
             checks_ownership: false,
@@ -276,17 +266,19 @@ impl CoordinatorMachine {
             Event::PlanFailed { plan, why: reason } => {
                 self.on_plan_failed(now, plan, reason, effects)
             }
-            Event::CibChanged { before, after } => self.on_cib(&before, after, effects),
+            Event::CibChanged { before, after } => self.on_cib(now, &before, after, effects),
             Event::Planned { plan, graph } => self.on_planned(now, plan, *graph, effects),
             Event::Written { id, result } => self.on_written(id, result, effects),
             Event::Fenced { key, result } => self.on_fenced(now, &key, result, effects),
             Event::FencedOutside { target, by } => self.on_external_fencing(&target, &by, effects),
             Event::Done(key) => {
-                if let Some(id) = self.current_action_id(&key) {
-                    self.confirm(id);
+                if let Some((at, _)) = self.find_in_flight(&key) {
+                    self.confirm(at);
                 }
             }
-            Event::NotDone { key, why: reason } => self.on_not_executed(&key, &reason, effects),
+            Event::NotDone { key, why: reason } => {
+                self.on_not_executed(now, &key, &reason, effects)
+            }
             Event::Missed => self.on_missed_changes(effects),
             Event::Tick => {}
         }
@@ -299,30 +291,33 @@ impl CoordinatorMachine {
         if self.authority == CommandAuthority::None {
             return None;
         }
-        let deadline = match &self.state {
-            State::Executing(t) => t.execution.next_deadline(),
-            _ => None,
-        };
+        let running = self.transitions.values();
+        let deadline = running.filter_map(Transition::next_deadline).min();
         let grace_deadline = self
             .startup_grace_deadline()
             .filter(|end| *end > now && self.has_unseen_member());
         let delay_deadline = self.transition_delay_until.filter(|end| *end > now);
         let awaited = self.operator_fencing.values().map(|(_, end)| *end);
-        [deadline, self.recheck_at, delay_deadline, grace_deadline]
-            .into_iter()
-            .flatten()
-            .chain(awaited.filter(|end| *end > now))
-            .min()
+        [
+            deadline,
+            self.recheck_at,
+            self.follow_up_at,
+            delay_deadline,
+            grace_deadline,
+        ]
+        .into_iter()
+        .flatten()
+        .chain(awaited.filter(|end| *end > now))
+        .min()
     }
 
     /// Returns the coordinator's status.
     pub fn status(&self) -> CoordinatorStatus {
-        let in_flight = match &self.state {
-            State::Executing(t) => t.execution.in_flight().map(Action::describe).collect(),
-            _ => Vec::new(),
-        };
+        let in_flight = self.in_flight().map(|(_, it)| it.describe()).collect();
         CoordinatorStatus {
-            busy: !matches!(self.state, State::Idle)
+            busy: !self.transitions.is_empty()
+                || !self.awaited_operations.is_empty()
+                || self.planning.is_some()
                 || self.pending_plan.is_some()
                 || self.repeats.is_pausing(),
             transition: self.next_transition,
@@ -357,7 +352,10 @@ impl CoordinatorMachine {
         self.authority = authority;
         self.authority_changes += 1;
         self.uuid = uuid_of(self.settings.seed, self.authority_changes);
-        self.state = State::Idle;
+        self.transitions.clear();
+        (self.planning, self.follow_up_at) = (None, None);
+        self.waves = Waves::default();
+        self.awaited_operations.clear();
         self.writes.clear();
         self.pending_plan = None;
         self.recheck_at = None;
@@ -398,39 +396,6 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Requests a plan. Of several reasons, the most significant is kept.
-    fn request_plan(&mut self, reason: PlanReason) {
-        self.pending_plan = self.pending_plan.max(Some(reason));
-    }
-
-    /// Aborts the current transition, if any. The abort's completion decides whether the policy
-    /// engine runs again.
-    fn abort(&mut self, abort: Abort, detail: &str, effects: &mut Vec<Effect>) {
-        let restart = abort.completion == Completion::Restart;
-        match &mut self.state {
-            State::Executing(_) if seeded(Bug::NoAbort) => {}
-            State::Executing(t) => {
-                t.has_new_input |= abort.text != backoff::REJECTED;
-                if t.abort.is_none() {
-                    effects.push(Effect::Say(format!(
-                        "transition {} aborted: {}{}{detail}",
-                        t.number,
-                        abort.text,
-                        if detail.is_empty() { "" } else { ": " },
-                    )));
-                }
-                match &mut t.abort {
-                    Some(existing) => existing.join(abort),
-                    none => *none = Some(abort),
-                }
-            }
-            State::Idle | State::Planning(_) if restart => {
-                self.request_plan(PlanReason::StateChanged)
-            }
-            State::Idle | State::Planning(_) => {}
-        }
-    }
-
     /// Performs all work that is currently possible.
     fn drive(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.authority == CommandAuthority::None {
@@ -442,289 +407,9 @@ impl CoordinatorMachine {
         self.ensure_watchdog_option(effects);
         self.fail_overdue_actions(now, effects);
         self.confirm_cancelled();
-        self.advance_transition(now, effects);
-        if matches!(self.state, State::Idle) && self.recheck_at.is_some_and(|at| at <= now) {
-            self.recheck_at = None;
-            self.request_plan(PlanReason::TimerExpired);
-        }
-        if matches!(self.state, State::Idle)
-            && self.may_plan(now)
-            && self.has_transition_delay_elapsed(now)
-            && let Some(reason) = self.pending_plan.take()
-        {
-            let plan = self.next_plan;
-            self.next_plan += 1;
-            self.last_plan_reason = reason;
-            self.state = State::Planning(plan);
-            let (cib, transition) = (self.planning_input(), self.next_transition);
-            effects.push(Effect::Plan {
-                plan,
-                cib,
-                transition,
-            });
-        }
-    }
-
-    /// Whether the policy engine may run. The engine must wait for pending writes that would change
-    /// its input. // rules/cluster §9.1
-    fn may_plan(&self, now: Mono) -> bool {
-        match self.authority {
-            CommandAuthority::None => false,
-            CommandAuthority::Alone(_) => true,
-            CommandAuthority::Leader(_) => {
-                self.writes.is_empty() && self.all_member_states_known(now)
-            }
-        }
-    }
-
-    /// Whether `transition-delay` has elapsed since the first change. A node without quorum does
-    /// not wait.
-    fn has_transition_delay_elapsed(&mut self, now: Mono) -> bool {
-        let is_leader = matches!(self.authority, CommandAuthority::Leader(_));
-        let is_delayed = is_leader && self.pending_plan == Some(PlanReason::StateChanged);
-        let delay_ms = (self.options().duration_ms("transition-delay")).filter(|_| is_delayed);
-        let elapsed = delay_ms.is_none_or(|ms| {
-            let until = *self.transition_delay_until.get_or_insert(now.plus(ms));
-            until <= now
-        });
-        if elapsed {
-            self.transition_delay_until = None;
-        }
-        elapsed
-    }
-
-    /// Handles a policy engine panic: retries the plan, and hands over leadership if the panic
-    /// persists. The same input may cause a panic on every node. Retrying is still useful, because
-    /// the input may change before the next attempt.
-    fn on_plan_failed(&mut self, now: Mono, plan: u64, reason: String, effects: &mut Vec<Effect>) {
-        if !matches!(self.state, State::Planning(p) if p == plan) {
-            return;
-        }
-        self.state = State::Idle;
-        self.recheck_at = Some(now.plus(PLAN_RETRY_MS));
-        // The first failure may have been caused by this node's policy cache. The planner has
-        // discarded that cache by now, so retry immediately.
-        match self.plan_failure.replace(reason) {
-            None => self.request_plan(PlanReason::StateChanged),
-            Some(_) => self.hand_over_after = self.hand_over_after.or(self.recheck_at),
-        }
-        if self.hand_over_after.take_if(|at| *at <= now).is_some() {
-            effects.push(Effect::HandOver);
-        }
-    }
-
-    fn on_planned(&mut self, now: Mono, plan: u64, graph: Graph, effects: &mut Vec<Effect>) {
-        if !matches!(self.state, State::Planning(p) if p == plan) {
-            return; // Requested under a previous authority.
-        }
-        self.state = State::Idle;
-        (self.plan_failure, self.hand_over_after) = (None, None);
-        self.is_blocked = false;
-        if self.pending_plan.is_some() {
-            return; // The input changed during planning: `drive` replans.
-        }
-        self.set_recheck(now, &graph);
-        if graph.is_empty() || self.only_repeats_unrecorded(&graph) {
-            self.repeats.reset();
-            self.probed_again.clear();
-            effects.push(Effect::Settled {
-                transition: self.next_transition,
-            });
-            return;
-        }
-        if self.only_repeats_shutdowns(&graph) {
-            let at = now.plus(SHUTDOWN_RETRY_MS);
-            self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
-            return;
-        }
-        if let Some(wait_ms) = self.repeats.record_plan(&graph, self.last_plan_reason) {
-            let at = now.plus(wait_ms);
-            self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
-            effects.push(Effect::Say(format!(
-                "transition made no progress; retrying in {} s: {}",
-                wait_ms / 1000,
-                describe_graph(&graph)
-            )));
-            return;
-        }
-        self.next_transition += 1;
-        let number = self.next_transition;
-        effects.push(Effect::Say(format!(
-            "transition {number}: {}",
-            describe_graph(&graph)
-        )));
-        let has_shutdown = graph.actions().any(|it| it.task == Task::Shutdown);
-        let has_notification = graph.actions().any(is_pre_notification);
-        self.state = State::Executing(Box::new(Transition {
-            number,
-            began: now,
-            has_shutdown,
-            has_notification,
-            has_new_input: false,
-            execution: GraphExecution::new(graph),
-            abort: None,
-            deferred_shutdown: None,
-            downed: Vec::new(),
-            fencing_targets: BTreeMap::new(),
-        }));
-    }
-
-    /// Starts all ready actions and ends the transition when none is in flight.
-    fn advance_transition(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let (held, ownership_cib) = (self.held_resources(), self.ownership_cib());
-        let unaddressable = self.unaddressable_nodes();
-        let being_fenced = self.operator_fencing_targets();
-        let awaits_node = |action: &Action| {
-            action.kind == ActionKind::Resource
-                && dispatch::executor_node(action).is_some_and(|it| unaddressable.contains(it))
-                || fencing::fenced_node(action).is_some_and(|it| being_fenced.contains(it))
-        };
-        let State::Executing(t) = &self.state else {
-            return;
-        };
-        let per_node = usize::try_from(self.options().integer("node-action-limit"));
-        let limits = ConcurrencyLimits {
-            // Without quorum, exempt stops from the concurrency limits. The time allowed for
-            // stopping after lease expiry (the stop budget) assumes that independent resources stop
-            // in parallel.
-            exempts_stops: matches!(self.authority, CommandAuthority::Alone(_)),
-            batch: usize::try_from(t.execution.graph.batch_limit).unwrap_or(0),
-            allows_batches: matches!(per_node, Ok(0) | Err(_)),
-            per_node: match per_node {
-                Ok(0) | Err(_) => self.settings.actions_per_node.max(1),
-                Ok(limit) => limit,
-            },
-            migrations: usize::try_from(t.execution.graph.migration_limit)
-                .ok()
-                .filter(|n| *n > 0),
-        };
-        let cluster_delay = t.execution.graph.cluster_delay.ms;
-        let fencing = t.execution.graph.fencing_timeout.ms;
-        let deadline =
-            |action: &Action| now.plus(dispatch::result_timeout_ms(action, cluster_delay, fencing));
-        let (mut awaits_probe, mut unprobed) = (None, None);
-        let mut unprobed_nodes = match t.has_shutdown && !limits.exempts_stops {
-            true => shutdown::UnprobedNodes::find(&t.execution),
-            false => shutdown::UnprobedNodes::default(),
-        };
-        loop {
-            let State::Executing(t) = &mut self.state else {
-                return;
-            };
-            let min_priority = t.abort.as_ref().map(|a| a.priority);
-            let check = OwnershipCheck {
-                cib: ownership_cib.as_ref(),
-                peers: &self.peers,
-            };
-            // Stops come first among the ready actions. Without quorum they must beat the guard.
-            let may_hold_stops = !limits.exempts_stops
-                && (t.has_shutdown
-                    || (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote));
-            if may_hold_stops && unprobed.is_none() {
-                unprobed = Some(moves::UnprobedMoves::find(&t.execution));
-            }
-            let holds_stops = (may_hold_stops || !limits.exempts_stops && t.has_notification)
-                && *awaits_probe.get_or_insert_with(|| check.awaits_probe_of_owner(&t.execution));
-            unprobed_nodes.release_if_stalled(&t.execution);
-            let blocked = |action: &Action| {
-                holds_stops
-                    && (is_stop_or_demote(action)
-                        || is_pre_notification(action)
-                        || action.task == Task::Shutdown)
-                    || unprobed.as_ref().is_some_and(|it| it.holds(action))
-                    || unprobed_nodes.holds(action)
-                    || awaits_node(action)
-                    || !check.blockers(action).is_empty()
-            };
-            let Some(action) =
-                t.execution
-                    .begin_next(&limits, min_priority, &held, blocked, deadline)
-            else {
-                break;
-            };
-            self.start_action(now, action, effects);
-        }
-        let State::Executing(t) = &mut self.state else {
-            return;
-        };
-        if t.execution.in_flight().next().is_some() {
-            return;
-        }
-        if t.abort.is_none() {
-            let check = OwnershipCheck {
-                cib: ownership_cib.as_ref(),
-                peers: &self.peers,
-            };
-            if t.execution.waits_for(&held)
-                || t.execution
-                    .ready_actions()
-                    .any(|it| awaits_node(it) || check.is_blocked_until_expiry(it))
-            {
-                return;
-            }
-            self.report_blocked(effects);
-        }
-        self.finish_transition(now, effects);
-    }
-
-    fn finish_transition(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let State::Executing(t) = std::mem::replace(&mut self.state, State::Idle) else {
-            return;
-        };
-        effects.push(Effect::Walked {
-            result: match (&t.abort, t.execution.is_complete()) {
-                (Some(_), _) => "aborted",
-                (None, true) => "complete",
-                (None, false) => "failed",
-            },
-            took_ms: now.since(t.began),
-        });
-        let completion = t.abort.as_ref().map_or(Completion::Done, |a| a.completion);
-        let is_futile = t.abort.is_some() && !t.has_new_input && !t.execution.made_progress();
-        if let Some(wait_ms) = self.repeats.record_outcome(is_futile) {
-            let at = now.plus(wait_ms);
-            self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
-            return;
-        }
-        match completion {
-            Completion::Restart => self.request_plan(PlanReason::StateChanged),
-            Completion::Done | Completion::Stop => {
-                let outcome = if t.execution.is_complete() {
-                    "complete"
-                } else {
-                    "stopped"
-                };
-                effects.push(Effect::Say(format!("transition {} {outcome}", t.number)));
-                if let Some(key) = t.deferred_shutdown {
-                    effects.push(Effect::Tell(
-                        self.settings.me,
-                        key,
-                        NodeLevelAction::Shutdown,
-                    ));
-                } else if completion == Completion::Done && t.execution.completed_real_action() {
-                    // Replan until the graph is empty, which confirms that the desired state was
-                    // reached.
-                    self.request_plan(PlanReason::Complete);
-                }
-            }
-        }
-    }
-
-    /// Returns the action id if the key belongs to the current transition.
-    fn current_action_id(&self, key: &TransitionKey) -> Option<ActionId> {
-        let State::Executing(t) = &self.state else {
-            return None;
-        };
-        (key.uuid == self.uuid && key.transition == t.number)
-            .then(|| u32::try_from(key.action).ok().map(ActionId))
-            .flatten()
-            .filter(|id| t.execution.action(*id).is_some())
-    }
-
-    fn confirm(&mut self, id: ActionId) {
-        if let State::Executing(t) = &mut self.state {
-            t.execution.confirm(id);
-        }
+        self.reconcile_untracked_operations(effects);
+        self.advance_transitions(now, effects);
+        self.plan_if_due(now, effects);
     }
 
     fn write(&mut self, purpose: WritePurpose, command: Command, effects: &mut Vec<Effect>) {
@@ -739,14 +424,8 @@ impl CoordinatorMachine {
             return;
         };
         match (purpose, result) {
-            (
-                WritePurpose::Confirms(action, transition)
-                | WritePurpose::Fenced(_, Some((action, transition))),
-                Ok(()),
-            ) => {
-                if matches!(&self.state, State::Executing(t) if t.number == transition) {
-                    self.confirm(action);
-                }
+            (WritePurpose::Confirms(at) | WritePurpose::Fenced(_, Some(at)), Ok(())) => {
+                self.confirm(at)
             }
             (WritePurpose::BeforeFencing(key, target), result) => {
                 self.resume_fencing(key, target, result, effects);
@@ -754,11 +433,8 @@ impl CoordinatorMachine {
             (_, Ok(())) => {}
             (purpose, Err(reason)) => {
                 // Nothing else would end the action before its timeout.
-                if let WritePurpose::Confirms(action, transition) = purpose
-                    && let State::Executing(t) = &mut self.state
-                    && t.number == transition
-                {
-                    t.execution.fail(action);
+                if let WritePurpose::Confirms(at) = purpose {
+                    self.fail(at);
                 }
                 self.abort(Abort::restart("CIB update failed"), &reason, effects);
             }
@@ -782,22 +458,6 @@ fn uuid_of(seed: u128, authority_changes: u32) -> String {
     uuid::Builder::from_random_bytes(bits.to_be_bytes())
         .into_uuid()
         .to_string()
-}
-
-/// Summarizes a graph for the log: "3 actions: web_stop_0 on h1, ...".
-fn describe_graph(graph: &Graph) -> String {
-    const SHOWN: usize = 6;
-    let real: Vec<&Action> = graph
-        .synapses
-        .iter()
-        .map(|s| &s.action)
-        .filter(|a| a.kind != ActionKind::Pseudo)
-        .collect();
-    let mut names: Vec<String> = real.iter().take(SHOWN).map(|a| a.describe()).collect();
-    if real.len() > SHOWN {
-        names.push(format!("and {} more", real.len() - SHOWN));
-    }
-    format!("{} actions: {}", real.len(), names.join(", "))
 }
 
 #[cfg(test)]

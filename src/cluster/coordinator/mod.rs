@@ -11,13 +11,19 @@
 
 mod abort;
 mod cib_diff;
+#[doc(hidden)]
+pub mod conflicts;
 mod driver;
 mod join;
+mod limits;
 mod machine;
 mod minority;
 #[doc(hidden)]
 pub mod ownership;
+mod relations;
 mod remote;
+#[doc(hidden)]
+pub mod restart_backoff;
 mod types;
 mod walk;
 

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use systole_host::in_process::InProcessKind;
-
+use super::limits::{ConcurrencyLimits, Load, Wave, is_batched};
 use crate::clock::Mono;
-use crate::graph::{Action, ActionId, ActionKind, Graph, RscRef, Synapse, Task};
+use crate::graph::{Action, ActionId, ActionKind, Graph, Synapse, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::Verb;
 
@@ -20,6 +19,8 @@ enum SynapseState {
     Open,
     Done,
     Failed,
+    /// Left to a later plan.
+    Deferred,
 }
 
 /// A graph in progress.
@@ -39,20 +40,9 @@ pub(super) struct GraphExecution {
     by_action: BTreeMap<ActionId, usize>,
     /// Ready synapses in dispatch order, which is independent of the order of results.
     ready: BTreeSet<DispatchOrder>,
-    /// Per synapse; `None` for migrations and actions that run no agent.
-    slots: Vec<Option<NodeSlot>>,
-    /// The actions in flight on each node: ordinary ones, then batched ones.
-    node_loads: Vec<[usize; 2]>,
-}
-
-/// How an action counts against its node's limit.
-#[derive(Debug, Clone, Copy)]
-struct NodeSlot {
-    /// Index into `GraphExecution::node_loads`.
-    node: usize,
-    is_batched: bool,
-    /// Whether the action runs even if the limit is reached.
-    is_exempt: bool,
+    /// Per synapse.
+    waves: Vec<Wave>,
+    load: Load,
 }
 
 /// Dispatch order of ready synapses. Stops and demotions go first, because moving a resource has to
@@ -80,23 +70,8 @@ impl DispatchOrder {
     }
 }
 
-/// Concurrency limits.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ConcurrencyLimits {
-    /// Whether stops, demotions and notifications are exempt from the other limits.
-    pub(super) exempts_stops: bool,
-    /// Total number of synapses; 0 = no limit. // rules/cluster §9.2
-    pub(super) batch: usize,
-    /// Resource actions per node.
-    pub(super) per_node: usize,
-    /// Whether agents that run inside the daemon have a higher limit of their own.
-    pub(super) allows_batches: bool,
-    /// Maximum number of migrations per node, counted on both source and target; `None` = no limit.
-    pub(super) migrations: Option<usize>,
-}
-
 impl GraphExecution {
-    pub(super) fn new(graph: Graph) -> Self {
+    pub(super) fn new(graph: Graph, wave_of: impl Fn(&Action) -> Wave) -> Self {
         let mut by_action = BTreeMap::new();
         let mut dependents: BTreeMap<ActionId, Vec<usize>> = BTreeMap::new();
         let mut open_inputs = Vec::with_capacity(graph.synapses.len());
@@ -117,22 +92,10 @@ impl GraphExecution {
             }
         }
         let states = vec![SynapseState::Open; graph.synapses.len()];
-        let mut nodes = BTreeMap::new();
-        let slots = graph.synapses.iter().map(|Synapse { action, .. }| {
-            let is_counted = action.kind == ActionKind::Resource && !is_migration(action);
-            let (name, next) = (
-                involved_nodes(action).pop().filter(|_| is_counted)?,
-                nodes.len(),
-            );
-            Some(NodeSlot {
-                node: *nodes.entry(name).or_insert(next),
-                is_batched: is_batched(action),
-                is_exempt: monitors_connection(action),
-            })
-        });
+        let waves: Vec<Wave> = graph.actions().map(wave_of).collect();
         Self {
-            slots: slots.collect(),
-            node_loads: vec![[0; 2]; nodes.len()],
+            load: Load::new(&graph, &waves),
+            waves,
             graph,
             states,
             in_flight: BTreeMap::new(),
@@ -144,59 +107,88 @@ impl GraphExecution {
         }
     }
 
+    /// Leaves an action that has not started, and thereby its dependents, to a later plan.
+    pub(super) fn defer(&mut self, id: ActionId) {
+        if let Some(&i) = self.by_action.get(&id) {
+            self.close_synapse(i, SynapseState::Deferred);
+        }
+    }
+
+    /// Counts the actions of the other running transitions against the limits.
+    pub(super) fn share_limits<'a>(&mut self, others: impl Iterator<Item = &'a Self>) {
+        self.load.clear();
+        for &i in self.in_flight.keys() {
+            (self.load).count(&self.graph.synapses[i].action, self.waves[i], 1);
+        }
+        for other in others {
+            for &i in other.in_flight.keys() {
+                (self.load).count(&other.graph.synapses[i].action, other.waves[i], 1);
+            }
+        }
+    }
+
     /// Starts and returns the next ready action that fits within the limits, has at least priority
-    /// `min_priority`, activates none of the `held` resources, and is not `blocked`. The action is
-    /// then in flight, and is overdue after `deadline(action)`.
+    /// `min_priority`, and is not `blocked`. The action is then in flight, and is overdue after
+    /// `deadline(action)`.
     pub(super) fn begin_next(
         &mut self,
         limits: &ConcurrencyLimits,
         min_priority: Option<i64>,
-        held: &BTreeSet<String>,
         blocked: impl Fn(&Action) -> bool,
         deadline: impl Fn(&Action) -> Mono,
     ) -> Option<Action> {
-        let below_batch = limits.batch == 0 || self.in_flight.len() < limits.batch;
         let candidate = self.ready.iter().copied().find(|candidate| {
-            // This rejects most of the thousands of ready actions, so it comes first.
-            let is_node_full = self.is_node_full(candidate.synapse, limits);
-            if is_node_full && !limits.exempts_stops {
-                return false;
-            }
             let synapse = &self.graph.synapses[candidate.synapse];
-            let is_aborted = min_priority.is_some_and(|min| i64::from(synapse.priority) < min);
-            if is_aborted && !marks_completion(&synapse.action) {
-                return false;
-            }
-            if self.awaits_probe(&synapse.action) || activates_any_of(held, &synapse.action) {
-                return false;
-            }
-            let exempt_verbs = [Verb::Stop, Verb::Demote, Verb::Notify];
-            let is_exempt = limits.exempts_stops
-                && exempt_verbs
-                    .into_iter()
-                    .any(|verb| synapse.action.task == verb)
-                || monitors_connection(&synapse.action);
-            let has_room = || {
-                below_batch
-                    && !is_node_full
-                    && self.is_below_migration_limit(&synapse.action, limits)
-            };
-            synapse.action.kind == ActionKind::Pseudo
-                || ((is_exempt || has_room()) && !blocked(&synapse.action))
+            let action = &synapse.action;
+            // The limits reject most of the thousands of ready actions, so they come first.
+            self.load.admits(candidate.synapse, action, limits)
+                && survives_abort(synapse, min_priority)
+                && !self.awaits_probe(action)
+                && (action.kind == ActionKind::Pseudo || !blocked(action))
         })?;
         self.ready.remove(&candidate);
         let action = self.graph.synapses[candidate.synapse].action.clone();
         self.in_flight.insert(candidate.synapse, deadline(&action));
-        if let Some(slot) = self.slots[candidate.synapse] {
-            self.node_loads[slot.node][usize::from(slot.is_batched)] += 1;
-        }
+        self.load.count(&action, self.waves[candidate.synapse], 1);
         Some(action)
     }
 
-    /// Whether a ready action is waiting for a held resource.
-    pub(super) fn waits_for(&self, held: &BTreeSet<String>) -> bool {
-        self.ready_actions()
-            .any(|action| activates_any_of(held, action))
+    /// Whether a ready action waits for a limit.
+    pub(super) fn is_throttled(
+        &self,
+        limits: &ConcurrencyLimits,
+        min_priority: Option<i64>,
+    ) -> bool {
+        self.ready.iter().any(|it| {
+            let synapse = &self.graph.synapses[it.synapse];
+            survives_abort(synapse, min_priority)
+                && !self.load.admits(it.synapse, &synapse.action, limits)
+        })
+    }
+
+    /// Returns the actions that are in flight, and then those that may still begin.
+    pub(super) fn outstanding(&self, min_priority: Option<i64>) -> impl Iterator<Item = &Action> {
+        let may_begin = |i: &usize| {
+            let synapse = &self.graph.synapses[*i];
+            self.states[*i] == SynapseState::Open
+                && survives_abort(synapse, min_priority)
+                && (!self.after_failure.contains(i) || runs_after_failure(synapse))
+        };
+        let ready = self.ready.iter().map(|it| it.synapse).filter(may_begin);
+        let mut found: Vec<usize> = self.in_flight.keys().copied().chain(ready).collect();
+        let (mut open_inputs, mut next) = (self.open_inputs.clone(), 0);
+        while let Some(&i) = found.get(next) {
+            next += 1;
+            let dependents = self.dependents.get(&self.graph.synapses[i].action.id);
+            for dependent in dependents.into_iter().flatten() {
+                open_inputs[*dependent] -= 1;
+                if open_inputs[*dependent] == 0 && may_begin(dependent) {
+                    found.push(*dependent);
+                }
+            }
+        }
+        let actions = found.into_iter().map(|i| &self.graph.synapses[i].action);
+        actions.filter(|it| has_effect(it))
     }
 
     /// Whether a start, promotion or migration waits for this action, directly or through others.
@@ -231,32 +223,8 @@ impl GraphExecution {
             _ => return false,
         };
         let open = self.ready_actions().chain(self.in_flight());
-        let mut probes = open.filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
+        let mut probes = open.filter(|it| is_probe(it));
         probes.any(|it| it.rsc.as_ref().is_some_and(|rsc| rsc.id.base() == resource))
-    }
-
-    fn is_node_full(&self, synapse: usize, limits: &ConcurrencyLimits) -> bool {
-        self.slots[synapse]
-            .filter(|slot| !slot.is_exempt)
-            .is_some_and(|slot| {
-                let [ordinary, batched] = self.node_loads[slot.node];
-                match (limits.allows_batches, slot.is_batched) {
-                    (false, _) => ordinary + batched >= limits.per_node,
-                    (true, false) => ordinary >= limits.per_node,
-                    (true, true) => batched >= InProcessKind::BATCH_SIZE,
-                }
-            })
-    }
-
-    fn is_below_migration_limit(&self, action: &Action, limits: &ConcurrencyLimits) -> bool {
-        let migrates = |it: &Action| it.kind == ActionKind::Resource && is_migration(it);
-        let busy = |node: &str| {
-            self.in_flight()
-                .filter(|it| migrates(it) && involved_nodes(it).contains(&node))
-                .count()
-        };
-        let limit = limits.migrations.filter(|_| migrates(action));
-        limit.is_none_or(|limit| involved_nodes(action).iter().all(|node| busy(node) < limit))
     }
 
     /// Returns the in-flight actions.
@@ -342,19 +310,16 @@ impl GraphExecution {
 
     fn close_synapse(&mut self, i: usize, to: SynapseState) {
         self.ready.remove(&DispatchOrder::new(&self.graph, i));
-        if let Some(slot) = self.in_flight.remove(&i).and(self.slots[i]) {
-            self.node_loads[slot.node][usize::from(slot.is_batched)] -= 1;
+        if self.in_flight.remove(&i).is_some() {
+            (self.load).count(&self.graph.synapses[i].action, self.waves[i], -1);
         }
         self.states[i] = to;
     }
 
-    /// Returns the actions whose deadline has passed.
-    pub(super) fn overdue(&self, now: Mono) -> Vec<ActionId> {
-        self.in_flight
-            .iter()
-            .filter(|(_, deadline)| **deadline <= now)
-            .map(|(&i, _)| self.graph.synapses[i].action.id)
-            .collect()
+    /// Whether this action is in flight, and its deadline has passed.
+    pub(super) fn is_overdue(&self, id: ActionId, now: Mono) -> bool {
+        let deadline = self.by_action.get(&id).and_then(|i| self.in_flight.get(i));
+        deadline.is_some_and(|it| *it <= now)
     }
 
     /// The next deadline of an action in flight.
@@ -380,9 +345,11 @@ impl GraphExecution {
         })
     }
 
-    /// Whether all actions succeeded.
+    /// Whether all actions succeeded, except deferred ones.
     pub(super) fn is_complete(&self) -> bool {
-        self.states.iter().all(|s| *s == SynapseState::Done)
+        self.states
+            .iter()
+            .all(|s| matches!(s, SynapseState::Done | SynapseState::Deferred))
     }
 }
 
@@ -412,57 +379,31 @@ pub(super) fn activates(action: &Action) -> bool {
     )
 }
 
-fn activates_any_of(held: &BTreeSet<String>, action: &Action) -> bool {
-    let rsc = action.rsc.as_ref().filter(|_| activates(action));
-    rsc.is_some_and(|rsc| held.contains(rsc.id.base()))
+fn survives_abort(synapse: &Synapse, min_priority: Option<i64>) -> bool {
+    min_priority.is_none_or(|min| i64::from(synapse.priority) >= min)
+        || marks_completion(&synapse.action)
 }
 
-/// Whether an action is the recurring monitor of a connection to a remote node. Only that monitor
-/// reports a lost connection, so it must not wait for actions that need the connection.
-fn monitors_connection(action: &Action) -> bool {
-    let is_connection =
-        |rsc: &RscRef| rsc.provider.as_deref() == Some("pacemaker") && &*rsc.kind == "remote";
-    action.task == Verb::Monitor
-        && action.interval_ms() > 0
-        && action.rsc.as_deref().is_some_and(is_connection)
+/// Whether an action is more than an ordering point.
+pub(super) fn has_effect(action: &Action) -> bool {
+    action.kind != ActionKind::Pseudo || action.is_fencing() || !action.maintenance.is_empty()
 }
 
-fn is_batched(action: &Action) -> bool {
-    (action.rsc.as_deref())
-        .is_some_and(|rsc| InProcessKind::is_batched(rsc.provider.as_deref(), &rsc.kind))
+pub(super) fn is_probe(action: &Action) -> bool {
+    action.task == Verb::Monitor && action.interval_ms() == 0
 }
 
-fn is_migration(action: &Action) -> bool {
-    matches!(
-        action.task,
-        Task::Resource(Verb::MigrateTo | Verb::MigrateFrom)
-    )
-}
-
-/// Returns the nodes whose limits an action counts against.
-fn involved_nodes(action: &Action) -> Vec<&str> {
-    if is_migration(action) {
-        let nodes: Vec<&str> = ["CRM_meta_migrate_source", "CRM_meta_migrate_target"]
-            .iter()
-            .filter_map(|name| action.attribute(name))
-            .collect();
-        if !nodes.is_empty() {
-            return nodes;
-        }
-    }
-    action
-        .router
-        .as_ref()
-        .or(action.node.as_ref().map(|n| &n.name))
-        .map(|n| n.as_str())
-        .into_iter()
-        .collect()
+pub(super) fn is_stop_or_demote(action: &Action) -> bool {
+    matches!(action.task, Task::Resource(Verb::Stop | Verb::Demote))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::coordinator::limits::NodeLimit;
+    use crate::graph::RscRef;
     use crate::{graph, xml};
+    use systole_host::in_process::InProcessKind;
 
     /// Builds a graph of independent actions, each given as `KEY NODE`.
     fn walk(actions: &[&str]) -> GraphExecution {
@@ -479,26 +420,21 @@ mod tests {
         }
         text.push_str("</transition_graph>");
         let root = xml::parse(&text, &xml::Limits::default()).expect("valid XML");
-        GraphExecution::new(graph::read(&root).expect("a graph"))
+        GraphExecution::new(graph::read(&root).expect("a graph"), |_| 0)
     }
 
     fn start_ready_actions(walk: &mut GraphExecution, limits: ConcurrencyLimits) -> Vec<String> {
-        let next = || {
-            walk.begin_next(
-                &limits,
-                None,
-                &BTreeSet::new(),
-                |_| false,
-                |_| Mono::default(),
-            )
-        };
+        let next = || walk.begin_next(&limits, None, |_| false, |_| Mono::default());
         std::iter::from_fn(next).map(|action| action.key).collect()
     }
 
     #[test]
     fn addresses_have_their_own_limit_unless_the_operator_sets_one() {
         let keys: Vec<String> = (0..300).map(|n| format!("r{n}_start n1")).collect();
-        for (allows_batches, expected) in [(true, 4 + InProcessKind::BATCH_SIZE), (false, 4)] {
+        for (per_node, expected) in [
+            (NodeLimit::Default(4), 4 + InProcessKind::BATCH_SIZE),
+            (NodeLimit::Configured(4), 4),
+        ] {
             let mut graph = walk(&keys.iter().map(String::as_str).collect::<Vec<_>>()).graph;
             for synapse in graph.synapses.iter_mut().step_by(2) {
                 let other = synapse.action.rsc.as_deref().unwrap().clone();
@@ -511,12 +447,11 @@ mod tests {
             }
             let limits = ConcurrencyLimits {
                 exempts_stops: false,
-                allows_batches,
                 batch: 0,
-                per_node: 4,
+                per_node,
                 migrations: None,
             };
-            let mut execution = GraphExecution::new(graph);
+            let mut execution = GraphExecution::new(graph, |_| 0);
             assert_eq!(start_ready_actions(&mut execution, limits).len(), expected);
             execution.confirm(ActionId(1));
             execution.fail(ActionId(2));
@@ -529,9 +464,8 @@ mod tests {
     fn only_post_notifications_follow_a_failed_action() {
         let limits = ConcurrencyLimits {
             exempts_stops: false,
-            allows_batches: true,
             batch: 0,
-            per_node: 10,
+            per_node: NodeLimit::Default(10),
             migrations: None,
         };
         let keys = [
@@ -557,7 +491,7 @@ mod tests {
             graph.synapses[i].inputs = [ActionId(input)].into_iter().collect();
             graph.synapses[i].priority = priority;
         }
-        let mut execution = GraphExecution::new(graph);
+        let mut execution = GraphExecution::new(graph, |_| 0);
         assert_eq!(start_ready_actions(&mut execution, limits), ["a_stop_0"]);
         execution.fail_and_notify(ActionId(1));
         assert_eq!(start_ready_actions(&mut execution, limits), ["a_stopped_0"]);
@@ -572,9 +506,8 @@ mod tests {
     fn completed_starts_of_a_cloned_group_are_notified_after_an_abort() {
         let limits = ConcurrencyLimits {
             exempts_stops: false,
-            allows_batches: true,
             batch: 0,
-            per_node: 10,
+            per_node: NodeLimit::Default(10),
             migrations: None,
         };
         let mut graph = walk(&["g_running n1", "a_notify n1", "b_start n1"]).graph;
@@ -587,10 +520,10 @@ mod tests {
             dependent.inputs = [ActionId(1)].into_iter().collect();
         }
         graph.synapses[1].priority = 1_000_000;
-        let mut execution = GraphExecution::new(graph);
+        let mut execution = GraphExecution::new(graph, |_| 0);
         let next = || {
-            let (aborted, held) = (Some(ABORT_ALL_PRIORITY), BTreeSet::new());
-            let action = execution.begin_next(&limits, aborted, &held, |_| false, |_| Mono(0))?;
+            let aborted = Some(ABORT_ALL_PRIORITY);
+            let action = execution.begin_next(&limits, aborted, |_| false, |_| Mono(0))?;
             execution.confirm(action.id);
             Some(action.key)
         };
@@ -605,9 +538,8 @@ mod tests {
     fn in_flight_actions_respect_limits() {
         let none = ConcurrencyLimits {
             exempts_stops: false,
-            allows_batches: true,
             batch: 0,
-            per_node: 10,
+            per_node: NodeLimit::Default(10),
             migrations: None,
         };
         let all = ["a_start n1", "b_start n1", "c_stop n1", "d_start n2"];
@@ -618,7 +550,7 @@ mod tests {
             ["c_stop_0", "a_start_0"]
         );
         let per_node = ConcurrencyLimits {
-            per_node: 1,
+            per_node: NodeLimit::Default(1),
             ..none
         };
         let mut one_each = walk(&all);

@@ -139,10 +139,11 @@ pub(super) fn build_summary(
     {
         text.push_str(&format!(" {awaited}"));
     }
-    if let Some(pending) = pending_ops::longest_pending(&outcome.facts, outcome.facts.now_s)
+    let awaited = pending_ops::awaited_operations(&context.cib, outcome);
+    if let Some(pending) = awaited.get(outcome.facts.rscs[rsc].xml_id.as_str())
         && planned.action != PlannedActionKind::Nothing
-        && pending.rsc != cause_text::id(outcome, rsc)
-        && !text.contains(&pending.to_string())
+        && outcome.facts.rscs[rsc].pending.is_none()
+        && !text.contains(pending)
     {
         more.push(format!("Waiting for {pending}."));
     }

@@ -8,9 +8,11 @@ use super::*;
 /// The reason for requesting a plan, least significant first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PlanReason {
+    /// A transition has come to rest at its slow actions.
+    FollowUp,
     /// A timer expired.
     TimerExpired,
-    /// The previous transition completed, and nothing else changed.
+    /// A transition or an awaited action completed, and nothing else changed.
     Complete,
     /// The cluster state changed.
     StateChanged,
@@ -47,7 +49,7 @@ impl RepeatTracker {
         let same = actions == self.actions;
         self.actions = actions;
         match reason {
-            PlanReason::Complete if same => self.count += 1,
+            PlanReason::Complete | PlanReason::FollowUp if same => self.count += 1,
             // The backoff has elapsed.
             PlanReason::TimerExpired if same => return None,
             _ => self.count = 0,
@@ -57,14 +59,12 @@ impl RepeatTracker {
         Some(first.saturating_mul(1 << doublings.min(20)).min(longest))
     }
 
-    /// Records whether a transition ended in nothing but rejections. Returns the pause in
-    /// milliseconds if the next plan must wait.
-    pub(super) fn record_outcome(&mut self, is_rejected: bool) -> Option<u64> {
+    /// Records whether a transition ended in nothing but rejections.
+    pub(super) fn record_outcome(&mut self, is_rejected: bool) {
         self.rejections = match is_rejected {
             true => self.rejections.saturating_add(1),
             false => 0,
         };
-        self.is_pausing().then_some(REJECTION_PAUSE_MS)
     }
 
     /// Whether the next plan is delayed because of rejections.
@@ -92,23 +92,43 @@ impl RepeatTracker {
 }
 
 impl CoordinatorMachine {
+    /// Requests a plan, after a pause if commands keep being rejected.
+    pub(super) fn request_plan_unless_pausing(&mut self, now: Mono, reason: PlanReason) {
+        match self.repeats.is_pausing() {
+            true => self.recheck_by(now.plus(REJECTION_PAUSE_MS)),
+            false => self.request_plan(reason),
+        }
+    }
+
+    /// Whether the latest plan was made only because actions have ended.
+    fn is_continuation(&self) -> bool {
+        matches!(
+            self.last_plan_reason,
+            PlanReason::Complete | PlanReason::FollowUp
+        )
+    }
+
     /// Whether the plan only repeats actions that the previous transition has completed and that
     /// leave no record. The policy engine schedules a pre-notification for as long as its action is
     /// blocked, and the cancellation of a monitor for as long as its failure is in the history.
-    pub(super) fn only_repeats_unrecorded(&self, graph: &Graph) -> bool {
+    pub(super) fn only_repeats_unrecorded<'a>(
+        &self,
+        actions: impl Iterator<Item = &'a Action>,
+    ) -> bool {
         let is_repeat = |it: &Action| {
             let is_cancelled = it.task == Verb::Cancel && !self.cancel_target_exists(it);
             (it.task == Verb::Notify || is_cancelled) && self.repeats.was_planned(it)
         };
-        let mut real = (graph.actions().filter(|it| it.kind != ActionKind::Pseudo)).peekable();
-        self.last_plan_reason == PlanReason::Complete
-            && real.peek().is_some()
-            && real.all(is_repeat)
+        let mut real = (actions.filter(|it| it.kind != ActionKind::Pseudo)).peekable();
+        self.is_continuation() && real.peek().is_some() && real.all(is_repeat)
     }
 
     /// Whether the plan only repeats shutdowns that the previous transition has approved. The
     /// policy engine schedules them until the nodes have left, so this is not a lack of progress.
-    pub(super) fn only_repeats_shutdowns(&self, graph: &Graph) -> bool {
+    pub(super) fn only_repeats_shutdowns<'a>(
+        &self,
+        mut actions: impl Iterator<Item = &'a Action>,
+    ) -> bool {
         let is_approved = |action: &Action| {
             let node = action.node.as_ref().and_then(|node| self.id_of(&node.name));
             let state = node.and_then(|id| join::state_of(&self.cib, id));
@@ -116,8 +136,7 @@ impl CoordinatorMachine {
                 && state.is_some_and(|state| state.get("expected") == Some("down"))
                 && self.repeats.was_planned(action)
         };
-        let mut actions = graph.synapses.iter().map(|synapse| &synapse.action);
-        self.last_plan_reason == PlanReason::Complete && actions.all(is_approved)
+        self.is_continuation() && actions.all(is_approved)
     }
 }
 

@@ -16,7 +16,9 @@ pub(super) fn with_bans(cib: Cib) -> Cib {
             continue;
         };
         let history = cib_diff::resources_of(state).into_iter();
-        let running = history.flat_map(Element::children).filter(|it| may_run(it));
+        let running = history
+            .flat_map(Element::children)
+            .filter(|it| cib_diff::may_run(it));
         let owned = ownership::owners_on(&cib, id).map(|it| it.resource());
         let active: BTreeSet<&str> = (running.filter_map(Element::id).chain(owned))
             .map(|id| id.split_once(':').map_or(id, |(base, _)| base))
@@ -41,24 +43,6 @@ pub(super) fn with_bans(cib: Cib) -> Cib {
         .child_or_new("constraints");
     bans.into_iter().for_each(|ban| constraints.push(ban));
     Cib::new(root)
-}
-
-/// Whether an `lrm_resource` has anything but a successful stop or a negative probe as its latest
-/// operation.
-fn may_run(history: &Element) -> bool {
-    let call_id = |op: &&Element| op.get("call-id").and_then(|it| it.parse::<i64>().ok());
-    let ops = history
-        .children()
-        .filter(|it| it.get("interval") == Some("0"));
-    let ops = ops.filter(|it| it.get("operation") != Some("notify"));
-    // A pending operation has the call id -1.
-    let latest = ops.max_by_key(|op| call_id(op).filter(|id| *id >= 0).unwrap_or(i64::MAX));
-    latest.is_some_and(|op| {
-        !matches!(
-            (op.get("operation"), op.get("rc-code")),
-            (Some("stop"), Some("0")) | (Some("monitor"), Some("7"))
-        )
-    })
 }
 
 /// Whether any part of a top-level resource is among the active ones.

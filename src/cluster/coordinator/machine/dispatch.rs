@@ -1,7 +1,6 @@
 //! Action dispatch: where each action is sent, and its deadline. // rules/cluster §9.3
 
 use super::*;
-use crate::coordinator::walk;
 
 /// Returns the node whose executor receives an action: the action's target node or, for a remote
 /// node, the member that hosts its connection.
@@ -58,12 +57,15 @@ fn maintenance_command(node: &crate::graph::NodeMaintenance) -> Command {
 }
 
 impl CoordinatorMachine {
-    pub(super) fn start_action(&mut self, now: Mono, action: Action, effects: &mut Vec<Effect>) {
-        let State::Executing(t) = &mut self.state else {
-            return;
-        };
-        let number = t.number;
-        let key = transition_key(&self.uuid, number, &action);
+    pub(super) fn start_action(
+        &mut self,
+        now: Mono,
+        at: ActionRef,
+        action: Action,
+        effects: &mut Vec<Effect>,
+    ) {
+        let key = transition_key(&self.uuid, at.transition, &action);
+        let t = self.transition_mut(at);
         t.downed.extend(action.downed.iter().cloned());
         // If a reconnected remote node loses its history, it has restarted, unknown to this graph.
         if let Some(rsc) = action.rsc.as_ref().filter(|_| action.task == Verb::Start) {
@@ -78,7 +80,7 @@ impl CoordinatorMachine {
         match action.kind {
             ActionKind::Pseudo if !action.maintenance.is_empty() => {
                 let commands = action.maintenance.iter().map(maintenance_command).collect();
-                self.write_and_confirm(&action, commands, effects);
+                self.write_and_confirm(at, commands, effects);
             }
             ActionKind::Pseudo => {
                 let guest = action.node.as_ref().map(|node| &node.name);
@@ -87,35 +89,38 @@ impl CoordinatorMachine {
                 let commands = fenced_guest
                     .map(join::guest_down_commands)
                     .unwrap_or_default();
-                self.write_and_confirm(&action, commands, effects);
+                self.write_and_confirm(at, commands, effects);
             }
             // Graphs list `delete` as a resource action, but agents cannot delete history.
             ActionKind::Resource if action.task == Verb::Delete => {
-                self.cluster_action(key, &action, effects);
+                self.cluster_action(at, key, &action, effects);
             }
-            ActionKind::Resource if self.may_skip(&action) => self.confirm(action.id),
-            ActionKind::Resource => self.send_to_executor(key, action, effects),
+            ActionKind::Resource if self.may_skip(at, &action) => self.confirm(at),
+            ActionKind::Resource => self.send_to_executor(at, key, action, effects),
             ActionKind::Cluster if action.task == Task::Fence => {
-                self.start_fencing(now, key, &action, effects)
+                self.start_fencing(now, at, key, &action, effects)
             }
-            ActionKind::Cluster => self.cluster_action(key, &action, effects),
+            ActionKind::Cluster => self.cluster_action(at, key, &action, effects),
         }
     }
 
     /// Whether an action on a remote node counts as done without being sent. A node without quorum
     /// has closed its connections, and must stop its own resources even if their stops are ordered
     /// after such an action.
-    fn may_skip(&self, action: &Action) -> bool {
-        let (CommandAuthority::Alone(_), State::Executing(t)) = (self.authority, &self.state)
-        else {
-            return false;
-        };
-        action.router.is_some()
+    fn may_skip(&self, at: ActionRef, action: &Action) -> bool {
+        matches!(self.authority, CommandAuthority::Alone(_))
+            && action.router.is_some()
             && !walk::activates(action)
-            && !t.execution.precedes_activation(action.id)
+            && !self.execution(at).precedes_activation(action.id)
     }
 
-    fn send_to_executor(&mut self, key: TransitionKey, action: Action, effects: &mut Vec<Effect>) {
+    fn send_to_executor(
+        &mut self,
+        at: ActionRef,
+        key: TransitionKey,
+        action: Action,
+        effects: &mut Vec<Effect>,
+    ) {
         if let Some(remote) = remote::possibly_active_remote(&self.cib, &action) {
             let node_name = action.node.as_ref().map(|n| n.name.to_string());
             effects.push(Effect::Say(format!(
@@ -127,9 +132,7 @@ impl CoordinatorMachine {
             )));
             // Do not replan, because the new plan would be the same. Any change that unblocks the
             // action triggers a new plan anyway.
-            if let State::Executing(t) = &mut self.state {
-                t.execution.fail(action.id);
-            }
+            self.fail(at);
             return;
         }
         let Some(node) = executor_node(&action).and_then(|name| self.id_of(name)) else {
@@ -137,7 +140,7 @@ impl CoordinatorMachine {
                 .map(ToString::to_string)
                 .unwrap_or_default();
             self.fail_action(
-                action.id,
+                at,
                 &format!("{name} is not a member of the cluster"),
                 effects,
             );
@@ -146,7 +149,7 @@ impl CoordinatorMachine {
         let is_isolated = matches!(self.authority, CommandAuthority::Alone(_));
         if is_isolated && node != self.settings.me {
             self.fail_action(
-                action.id,
+                at,
                 "no quorum: cannot send commands to other nodes",
                 effects,
             );
@@ -164,24 +167,28 @@ impl CoordinatorMachine {
         ));
     }
 
-    pub(super) fn fail_action(&mut self, id: ActionId, reason: &str, effects: &mut Vec<Effect>) {
-        if let State::Executing(t) = &mut self.state {
-            t.execution.fail(id);
-        }
+    pub(super) fn fail_action(&mut self, at: ActionRef, reason: &str, effects: &mut Vec<Effect>) {
+        self.fail(at);
         if !matches!(self.authority, CommandAuthority::Alone(_)) {
             self.abort(Abort::restart("Action lost"), reason, effects);
         }
     }
 
-    fn cluster_action(&mut self, key: TransitionKey, action: &Action, effects: &mut Vec<Effect>) {
+    fn cluster_action(
+        &mut self,
+        at: ActionRef,
+        key: TransitionKey,
+        action: &Action,
+        effects: &mut Vec<Effect>,
+    ) {
         let node = action.node.as_ref().map(|n| n.name.clone());
         match (&action.task, node) {
-            (Task::Shutdown, Some(name)) => self.shut_down(key, action, &name, effects),
+            (Task::Shutdown, Some(name)) => self.shut_down(at, key, &name, effects),
             (Task::ClearFailures, Some(_)) => {
                 let commands = failure::clear_failcount_command(&self.cib, action)
                     .into_iter()
                     .collect();
-                self.write_and_confirm(action, commands, effects);
+                self.write_and_confirm(at, commands, effects);
             }
             (Task::Forget | Task::Resource(Verb::Delete), Some(name)) => {
                 let rsc = action
@@ -193,7 +200,7 @@ impl CoordinatorMachine {
                 let is_isolated = matches!(self.authority, CommandAuthority::Alone(_));
                 if is_isolated && executor != Some(self.settings.me) {
                     let reason = format!("no quorum: cannot delete the history of {rsc} on {name}");
-                    self.fail_action(action.id, &reason, effects);
+                    self.fail_action(at, &reason, effects);
                     return;
                 }
                 if let (false, Some(id)) = (action.by_cib, executor) {
@@ -211,11 +218,11 @@ impl CoordinatorMachine {
                 let command = Command::delete_xpath(&format!(
                     "/cib/status/node_state[@id='{uuid}']/lrm/lrm_resources/lrm_resource[@id='{rsc}']"
                 ));
-                self.write_and_confirm(action, vec![command], effects);
+                self.write_and_confirm(at, vec![command], effects);
             }
             // These actions need no work here.
             (Task::Resource(_) | Task::Point(_) | Task::Fence, Some(_)) | (_, None) => {
-                self.confirm(action.id)
+                self.confirm(at)
             }
         }
     }
@@ -223,16 +230,13 @@ impl CoordinatorMachine {
     /// Writes the commands and confirms the action once they are committed.
     pub(super) fn write_and_confirm(
         &mut self,
-        action: &Action,
+        at: ActionRef,
         commands: Vec<Command>,
         effects: &mut Vec<Effect>,
     ) {
-        let State::Executing(t) = &self.state else {
-            return;
-        };
-        let purpose = WritePurpose::Confirms(action.id, t.number);
+        let purpose = WritePurpose::Confirms(at);
         if commands.is_empty() {
-            self.confirm(action.id);
+            self.confirm(at);
         } else {
             self.write(purpose, transaction(commands), effects);
         }
@@ -240,13 +244,13 @@ impl CoordinatorMachine {
 
     fn shut_down(
         &mut self,
+        at: ActionRef,
         key: TransitionKey,
-        action: &Action,
         name: &NodeName,
         effects: &mut Vec<Effect>,
     ) {
         let Some(id) = self.id_of(name) else {
-            self.confirm(action.id);
+            self.confirm(at);
             return;
         };
         let state = crate::xml::Element::new("node_state")
@@ -261,12 +265,10 @@ impl CoordinatorMachine {
         );
         // The coordinator's own node shuts down last. // rules/cluster §12.3
         if id == self.settings.me {
-            if let State::Executing(t) = &mut self.state {
-                t.deferred_shutdown = Some(key);
-            }
+            self.transition_mut(at).deferred_shutdown = Some(key);
         } else {
             effects.push(Effect::Tell(id, key, NodeLevelAction::Shutdown));
         }
-        self.confirm(action.id);
+        self.confirm(at);
     }
 }

@@ -31,35 +31,35 @@ impl CoordinatorMachine {
     pub(super) fn start_fencing(
         &mut self,
         now: Mono,
+        at: ActionRef,
         key: TransitionKey,
         action: &Action,
         effects: &mut Vec<Effect>,
     ) {
         let Some(target) = action.node.as_ref().map(|node| node.name.clone()) else {
-            return self.confirm(action.id);
+            return self.confirm(at);
         };
-        if self.unfences_a_fencing_target(action) || self.only_delays_local_stops(action) {
-            self.confirm(action.id);
+        if self.unfences_a_fencing_target(at, action) || self.only_delays_local_stops(at, action) {
+            self.confirm(at);
         } else if self.unfences_a_locked_out_node(action) {
             effects.push(Effect::Say(format!(
                 "skipped unfencing of {target}: it has not rebooted since its fabric fencing"
             )));
-            if let State::Executing(t) = &mut self.state {
-                t.execution.fail(action.id);
-            }
+            self.fail(at);
         } else if self.needs_handover(action) {
-            self.hand_over(now, action, effects);
+            self.hand_over(now, at, effects);
         } else if matches!(self.authority, CommandAuthority::Alone(_)) {
-            self.fail_action(action.id, "no quorum: fencing is not allowed", effects);
+            self.fail_action(at, "no quorum: fencing is not allowed", effects);
         } else if let Some(command) = self.unfencing_invalidation(action) {
             self.write(WritePurpose::BeforeFencing(key, target), command, effects);
         } else {
-            self.request_fencing(key, action, target, effects);
+            self.request_fencing(at, key, action, target, effects);
         }
     }
 
     fn request_fencing(
         &mut self,
+        at: ActionRef,
         key: TransitionKey,
         action: &Action,
         target: NodeName,
@@ -71,9 +71,7 @@ impl CoordinatorMachine {
             recorded_boot: self.recorded_boot(&target),
             ends_boot: self.fencing_ends_boot(&target),
         };
-        let State::Executing(t) = &mut self.state else {
-            return;
-        };
+        let t = self.transition_mut(at);
         t.fencing_targets.insert(action.id, fencing_target);
         let timeout_ms = t.execution.graph.fencing_timeout.ms;
         let fence_action = action.fencing_op().unwrap_or(FenceAction::Reboot);
@@ -89,19 +87,20 @@ impl CoordinatorMachine {
             delay_ms: parse_duration_ms(action.meta("priority_fencing_delay")),
         });
         if seeded(Bug::FenceNotAwaited) {
-            self.confirm(action.id);
+            self.confirm(at);
         }
     }
 
     /// Withdraws the fencing in flight when the authority ends. The majority may be in contact with
     /// the target, and a partitioned node does not learn of the new term.
     pub(super) fn withdraw_fencing(&self, effects: &mut Vec<Effect>) {
-        let State::Executing(t) = &self.state else {
-            return;
+        let is_requested = |at: &ActionRef| {
+            self.transitions[&at.transition]
+                .fencing_targets
+                .contains_key(&at.id)
         };
-        let in_flight = t.execution.in_flight();
-        let fencing = in_flight.filter(|it| t.fencing_targets.contains_key(&it.id));
-        let targets = fencing.filter_map(|it| Some(it.node.as_ref()?.name.clone()));
+        let fencing = self.in_flight().filter(|(at, _)| is_requested(at));
+        let targets = fencing.filter_map(|(_, it)| Some(it.node.as_ref()?.name.clone()));
         effects.extend(targets.map(Effect::Withdraw));
     }
 
@@ -122,15 +121,12 @@ impl CoordinatorMachine {
         written: Result<(), String>,
         effects: &mut Vec<Effect>,
     ) {
-        let (Some(id), State::Executing(t)) = (self.current_action_id(&key), &self.state) else {
-            return;
-        };
-        let Some(action) = t.execution.in_flight().find(|it| it.id == id).cloned() else {
+        let Some((at, action)) = self.find_in_flight(&key) else {
             return;
         };
         match written {
-            Ok(()) => self.request_fencing(key, &action, target, effects),
-            Err(reason) => self.fail_action(id, &reason, effects),
+            Ok(()) => self.request_fencing(at, key, &action, target, effects),
+            Err(reason) => self.fail_action(at, &reason, effects),
         }
     }
 
@@ -142,13 +138,13 @@ impl CoordinatorMachine {
     ) {
         let waiting = self.writes.values().filter_map(|purpose| match purpose {
             WritePurpose::BeforeFencing(key, target) if target == node => {
-                self.current_action_id(key)
+                self.find_action(key).map(|(at, _)| at)
             }
             _ => None,
         });
-        for id in waiting.collect::<Vec<_>>() {
+        for at in waiting.collect::<Vec<_>>() {
             self.fail_action(
-                id,
+                at,
                 &format!("the state of {node} changed before its fencing"),
                 effects,
             );
@@ -157,11 +153,11 @@ impl CoordinatorMachine {
 
     /// Whether an action unfences a node that this graph also fences. The policy engine does not
     /// order the two, so the node could regain its storage after it counts as fenced.
-    fn unfences_a_fencing_target(&self, action: &Action) -> bool {
-        let (State::Executing(t), Some(target)) = (&self.state, unfenced_node(action)) else {
+    fn unfences_a_fencing_target(&self, at: ActionRef, action: &Action) -> bool {
+        let Some(target) = unfenced_node(action) else {
             return false;
         };
-        (t.execution.graph.actions()).any(|other| fenced_node(other) == Some(target))
+        (self.execution(at).graph.actions()).any(|other| fenced_node(other) == Some(target))
     }
 
     /// Whether an action unfences a node that has not rebooted since its fabric fencing. A leader
@@ -174,12 +170,10 @@ impl CoordinatorMachine {
     /// Whether an action is the unfencing of this node, which is locked out and without quorum, and
     /// no start depends on it. The fencing has cleared the node's history, so it must probe its
     /// resources before it can stop them, and the probes are ordered after the unfencing.
-    fn only_delays_local_stops(&self, action: &Action) -> bool {
-        let (CommandAuthority::Alone(_), State::Executing(t)) = (self.authority, &self.state)
-        else {
-            return false;
-        };
-        self.unfences_a_locked_out_node(action) && !t.execution.precedes_activation(action.id)
+    fn only_delays_local_stops(&self, at: ActionRef, action: &Action) -> bool {
+        matches!(self.authority, CommandAuthority::Alone(_))
+            && self.unfences_a_locked_out_node(action)
+            && !self.execution(at).precedes_activation(action.id)
     }
 
     /// Whether leadership must be handed over before this fencing action. A coordinator that fences
@@ -196,16 +190,19 @@ impl CoordinatorMachine {
             && self.peers.iter().any(is_other)
     }
 
-    fn hand_over(&mut self, now: Mono, action: &Action, effects: &mut Vec<Effect>) {
+    fn hand_over(&mut self, now: Mono, at: ActionRef, effects: &mut Vec<Effect>) {
         self.offered_handover = true;
         effects.push(Effect::Say(
             "this node is to be fenced: handing over leadership first".into(),
         ));
         effects.push(Effect::HandOver);
-        if let State::Executing(t) = &mut self.state {
-            t.execution.fail(action.id);
-        }
-        self.abort(Abort::stop("Leadership handover"), "", effects);
+        self.fail(at);
+        self.abort_transition(
+            at.transition,
+            Abort::stop("Leadership handover"),
+            "",
+            effects,
+        );
         self.recheck_at = Some(now.plus(HANDOVER_TIMEOUT_MS));
     }
 
@@ -314,22 +311,14 @@ impl CoordinatorMachine {
         result: Result<String, FencingFailureReason>,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(id) = self.current_action_id(key) else {
-            return;
-        };
-        let State::Executing(t) = &self.state else {
-            return;
-        };
-        if !t.execution.is_in_flight(id) {
-            return;
-        }
-        let Some(action) = t.execution.action(id).cloned() else {
+        let Some((at, action)) = self.find_in_flight(key) else {
             return;
         };
         let Some(node) = action.node.clone() else {
             return;
         };
-        let fencing_target = t.fencing_targets.get(&id).copied().unwrap_or_default();
+        let targets = &self.transitions[&at.transition].fencing_targets;
+        let fencing_target = targets.get(&at.id).copied().unwrap_or_default();
         let recorded_incarnation = self.incarnation_of(&node.name);
         match result {
             // The node has rejoined with a new incarnation, either before or after the fencing. Do
@@ -347,7 +336,7 @@ impl CoordinatorMachine {
                 if action.fencing_op() != Some(FenceAction::On) {
                     self.note_late_fencing(now, name, fencing_target, delegate);
                 }
-                self.confirm(id);
+                self.confirm(at);
             }
             Ok(delegate) => {
                 let is_unfencing = action.fencing_op() == Some(FenceAction::On);
@@ -360,7 +349,7 @@ impl CoordinatorMachine {
                 if is_unfencing {
                     let remote = self.id_of(&node.name).is_none();
                     let commands = join::unfenced_commands(&self.cib, &action, remote, self.now_s);
-                    self.write_and_confirm(&action, commands, effects);
+                    self.write_and_confirm(at, commands, effects);
                     return;
                 }
                 if let (Some(id), Some(incarnation)) =
@@ -377,13 +366,13 @@ impl CoordinatorMachine {
                         true => join::remote_fenced_commands(&node.name, &delegate, self.now_s),
                         false => join::fenced_commands(&node.uuid, &node.name, None, &delegate),
                     };
-                    return self.write_and_confirm(&action, commands, effects);
+                    return self.write_and_confirm(at, commands, effects);
                 };
                 let incarnation = fencing_target.latest_incarnation;
                 let mut commands =
                     join::fenced_commands(&node.uuid, &node.name, incarnation, &delegate);
                 commands.extend(self.post_fencing_commands(member, &delegate));
-                let purpose = WritePurpose::Fenced(member, Some((id, key.transition)));
+                let purpose = WritePurpose::Fenced(member, Some(at));
                 self.write(purpose, transaction(commands), effects);
             }
             Err(failure) => {
@@ -397,26 +386,22 @@ impl CoordinatorMachine {
                     // Schedule a retry: a busy or unreachable device may recover without the
                     // coordinator receiving any event.
                     let (first, longest) = FENCING_BACKOFF_RANGE_MS;
-                    let at = now.plus((first << (attempts - limit).min(8)).min(longest));
-                    self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
+                    self.recheck_by(now.plus((first << (attempts - limit).min(8)).min(longest)));
                 }
                 let (reason, stop) = match &failure {
                     FencingFailureReason::NoDevice(reason) => (reason.clone(), true),
                     FencingFailureReason::Failed(reason) => (reason.clone(), attempts_exhausted),
                 };
-                if let State::Executing(t) = &mut self.state {
-                    t.execution.fail(id);
-                }
+                self.fail(at);
                 effects.push(Effect::Say(format!(
                     "fencing {} failed: {reason}",
                     node.name
                 )));
-                let abort = if stop {
-                    Abort::stop("Stonith failed")
-                } else {
-                    Abort::restart("Stonith failed")
-                };
-                self.abort(abort, node.name.as_str(), effects);
+                let (text, name) = ("Stonith failed", node.name.as_str());
+                match stop {
+                    true => self.abort_transition(at.transition, Abort::stop(text), name, effects),
+                    false => self.abort(Abort::restart(text), name, effects),
+                }
             }
         }
     }

@@ -1,15 +1,12 @@
-//! Holds back actions that depend on an in-flight operation that the current graph does not track.
-//! An operation is untracked if a previous coordinator requested it, or if this coordinator
-//! requested it just before the target node became briefly unresponsive. The policy engine does not
-//! wait for untracked operations: it may leave a stopping resource where it is, and it treats a
-//! starting resource as started. But while an operation runs on a resource, the resources ordered
-//! after it must not start (S9 in `docs/rules/safety.md`). Their starts wait for the result, or for
-//! confirmation that the operation never started. Either event triggers a new plan. Fencing, stops
-//! and unrelated actions do not wait.
+//! Operations in flight that no transition tracks: a previous coordinator requested them, or this
+//! one did just before their node became briefly unresponsive. Plans make way for them as for any
+//! outstanding action, until their result is known or the node confirms that they never started.
 
 use super::cib_diff::resources_of;
 use super::*;
 use crate::cib::status::node_state::CONNECTION_HOST;
+use crate::coordinator::conflicts;
+use crate::graph::NodeRef;
 use crate::xml::Element;
 
 impl CoordinatorMachine {
@@ -21,8 +18,10 @@ impl CoordinatorMachine {
             .filter(|state| state.is("node_state"))
             .flat_map(|state| {
                 let resources = resources_of(state).into_iter().flat_map(Element::children);
-                let pending = resources.filter(|rsc| self.is_foreign(rsc));
-                pending.filter_map(|rsc| Some((state.id()?.to_owned(), rsc.id()?.to_owned())))
+                resources.filter_map(|rsc| {
+                    let op = self.foreign_operation(rsc)?;
+                    Some(((state.id()?.to_owned(), rsc.id()?.to_owned()), op))
+                })
             })
             .collect();
     }
@@ -37,21 +36,21 @@ impl CoordinatorMachine {
             .and_then(resources_of)
             .and_then(|all| all.child_by_id("lrm_resource", rsc));
         let key = (node.to_owned(), rsc.to_owned());
-        if history.is_some_and(|history| self.is_foreign(history)) {
-            return self.foreign.insert(key);
+        if let Some(op) = history.and_then(|it| self.foreign_operation(it)) {
+            return self.foreign.insert(key, op).is_none();
         }
         self.foreign.remove(&key);
         false
     }
 
-    /// Whether this history contains a pending operation that another coordinator requested.
-    fn is_foreign(&self, history: &Element) -> bool {
+    /// Returns the pending operation in this history that another coordinator requested.
+    fn foreign_operation(&self, history: &Element) -> Option<OpKey> {
         let id = history.id().unwrap_or_default();
-        let pending = |op| cib_diff::read_pending(id, op);
-        history.children().filter_map(pending).any(|entry| {
-            let is_state_change = entry.op.interval_ms == 0 && changes_state(&entry.op.task);
-            is_state_change && entry.key.uuid != self.uuid
-        })
+        let pending = (history.children()).filter_map(|op| cib_diff::read_pending(id, op));
+        let mut foreign = pending
+            .filter(|it| it.key.uuid != self.uuid)
+            .map(|it| it.op);
+        foreign.find(|op| op.interval_ms == 0 && changes_state(&op.task))
     }
 
     /// Tracks a command whose node became unresponsive but may still execute it.
@@ -81,20 +80,32 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Returns the resources that must not be activated now because they depend on an in-flight
-    /// operation. Operations on lost nodes do not count, because their outcome may never be
-    /// reported. To obtain the outcomes, the coordinator has queried each responsive member
-    /// about its recorded operations. A remote node is queried by the member that hosts its
-    /// connection.
-    pub(super) fn held_resources(&self) -> BTreeSet<String> {
-        let none_in_flight = self.foreign.is_empty() && self.abandoned.is_empty();
-        if none_in_flight || !matches!(self.authority, CommandAuthority::Leader(_)) {
-            return BTreeSet::new();
+    /// Plans again if the untracked operations have changed. Those on lost nodes do not count,
+    /// because their outcome may never be reported. Each responsive member has been queried about
+    /// its own, and a remote node by the member that hosts its connection.
+    pub(super) fn reconcile_untracked_operations(&mut self, effects: &mut Vec<Effect>) {
+        if !matches!(self.authority, CommandAuthority::Leader(_)) {
+            return;
         }
-        let in_flight = self.foreign.iter().chain(self.abandoned.keys());
-        let in_flight = in_flight.filter(|(node, _)| self.is_node_alive(node));
-        let in_flight = in_flight.map(|(_, rsc)| RscId::from(rsc.as_str()).base().to_owned());
-        with_ordered_dependents(self.cib.configuration(), in_flight.collect())
+        let abandoned = self.abandoned.iter().map(|(at, (op, _))| (at, op));
+        let current: BTreeSet<_> = (self.foreign.iter().chain(abandoned))
+            .filter(|((node, _), _)| self.is_node_alive(node))
+            .map(|((node, _), op)| (node.clone(), op.clone()))
+            .collect();
+        let previous = std::mem::replace(&mut self.awaited_operations, current);
+        if let Some((_, op)) = self.awaited_operations.difference(&previous).next() {
+            self.abort(Abort::restart("Foreign event"), &op.to_string(), effects);
+        } else if previous != self.awaited_operations {
+            self.request_plan(PlanReason::Complete);
+        }
+    }
+
+    pub(super) fn untracked_actions(&self) -> Vec<Action> {
+        let actions = self.awaited_operations.iter().map(|(id, op)| {
+            let (name, uuid) = (self.name_of_uuid(id).into(), id.as_str().into());
+            conflicts::pending_action(op, NodeRef { name, uuid })
+        });
+        actions.collect()
     }
 
     /// Whether the node with this id is alive, or may still turn out to be. For a remote node, checks
@@ -143,100 +154,10 @@ pub(super) fn changes_state(verb: &Verb) -> bool {
     }
 }
 
-/// Returns these resources and all resources ordered after them, directly or transitively.
-fn with_ordered_dependents(
-    configuration: Option<&Element>,
-    in_flight: BTreeSet<String>,
-) -> BTreeSet<String> {
-    let mut follows: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut edge = |first: &str, then: &str| {
-        let then = then.to_owned();
-        follows.entry(first.to_owned()).or_default().push(then);
-    };
-    for section in configuration.into_iter().flat_map(Element::children) {
-        match section.tag() {
-            "resources" => section
-                .children()
-                .for_each(|rsc| add_containment_edges(rsc, &mut edge)),
-            "constraints" => {
-                for command in section.children().filter(|e| e.is("rsc_order")) {
-                    if let (Some(first), Some(then)) = (command.get("first"), command.get("then")) {
-                        edge(first, then);
-                    }
-                    add_set_edges(command, &mut edge);
-                }
-            }
-            "tags" => {
-                for tag in section.children() {
-                    for rsc in tag.children().filter_map(Element::id) {
-                        edge(tag.id().unwrap_or_default(), rsc);
-                        edge(rsc, tag.id().unwrap_or_default());
-                    }
-                }
-            }
-            _ => {}
-        }
-    }
-    let mut todo: Vec<String> = in_flight.iter().cloned().collect();
-    let mut found = in_flight;
-    while let Some(rsc) = todo.pop() {
-        for next in follows.get(&rsc).into_iter().flatten() {
-            if found.insert(next.clone()) {
-                todo.push(next.clone());
-            }
-        }
-    }
-    found
-}
-
-/// Adds edges in both directions between a collective resource and its members.
-fn add_containment_edges(rsc: &Element, edge: &mut impl FnMut(&str, &str)) {
-    let id = rsc.id().unwrap_or_default();
-    if let Some(template) = rsc.get("template") {
-        edge(id, template);
-        edge(template, id);
-    }
-    let is_rsc = |e: &&Element| matches!(e.tag(), "primitive" | "group" | "clone" | "master");
-    for member in rsc.children().filter(is_rsc) {
-        let inner = member.id().unwrap_or_default();
-        edge(id, inner);
-        edge(inner, id);
-        add_containment_edges(member, edge);
-    }
-}
-
-/// Adds an edge between each pair of consecutive resources in the constraint's sets.
-fn add_set_edges(constraint: &Element, edge: &mut impl FnMut(&str, &str)) {
-    let named = constraint.descendants().filter(|e| e.is("resource_ref"));
-    let ids: Vec<&str> = named.filter_map(Element::id).collect();
-    for pair in ids.windows(2) {
-        edge(pair[0], pair[1]);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::xml::{Limits, parse};
-
-    #[test]
-    fn finds_resources_ordered_after_a_resource() {
-        let text = r#"<configuration><resources>
-            <primitive id="disk"/><primitive id="db"/><primitive id="alone"/>
-            <clone id="web-clone"><group id="web"><primitive id="w1"/><primitive id="w2"/></group></clone></resources>
-            <constraints><rsc_order id="o1" first="disk" then="db"/>
-            <rsc_order id="o2"><resource_set id="s1"><resource_ref id="db"/></resource_set>
-            <resource_set id="s2"><resource_ref id="tagged"/></resource_set></rsc_order></constraints>
-            <tags><tag id="tagged"><obj_ref id="web-clone"/></tag></tags></configuration>"#;
-        let configuration = parse(text, &Limits::CIB).expect("XML");
-        let dependents = |rsc: &str| {
-            let found =
-                with_ordered_dependents(Some(&configuration), BTreeSet::from([rsc.to_owned()]));
-            found.into_iter().collect::<Vec<_>>().join(" ")
-        };
-        assert_eq!(dependents("disk"), "db disk tagged w1 w2 web web-clone");
-        assert_eq!(dependents("db"), "db tagged w1 w2 web web-clone");
-        assert_eq!(dependents("alone"), "alone");
-        assert_eq!(dependents("w2"), "tagged w1 w2 web web-clone");
-    }
+/// Whether a plan closes the connection to the remote node of an untracked operation. If the
+/// connection has failed, the outcome cannot arrive before its recovery.
+pub(super) fn loses_connection(operation: &Action, graph: &Graph) -> bool {
+    let node = operation.node.as_ref().map(|it| &*it.uuid);
+    let mut closing = (graph.actions()).filter(|it| it.task == Verb::Stop || it.kills_node());
+    closing.any(|it| conflicts::subject(it) == node)
 }

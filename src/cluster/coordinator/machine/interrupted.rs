@@ -41,21 +41,19 @@ impl CoordinatorMachine {
                 });
             }
         }
-        if let State::Executing(t) = &self.state {
-            let actions = t.execution.in_flight().filter(|it| {
-                it.kind == ActionKind::Resource && it.op().is_some_and(|op| changes_state(&op.task))
+        let actions = self.in_flight().filter(|(_, it)| {
+            it.kind == ActionKind::Resource && it.op().is_some_and(|op| changes_state(&op.task))
+        });
+        for (at, action) in actions {
+            let id = dispatch::executor_node(action).and_then(|name| self.id_of(name));
+            let key = transition_key(&self.uuid, at.transition, action);
+            commands.push(InterruptedCommand {
+                term,
+                executor: executor(id),
+                awaited: awaitable_operation(action),
+                record: failure::pending_record(action, &key),
+                key,
             });
-            for action in actions {
-                let id = dispatch::executor_node(action).and_then(|name| self.id_of(name));
-                let key = transition_key(&self.uuid, t.number, action);
-                commands.push(InterruptedCommand {
-                    term,
-                    executor: executor(id),
-                    awaited: awaitable_operation(action),
-                    record: failure::pending_record(action, &key),
-                    key,
-                });
-            }
         }
         self.interrupted.extend(commands);
     }

@@ -6,9 +6,21 @@ use super::*;
 impl CoordinatorMachine {
     pub(super) fn assert_invariants(&self, effects: &[Effect]) {
         assert!(
-            self.authority != CommandAuthority::None || matches!(self.state, State::Idle),
+            self.authority != CommandAuthority::None || self.transitions.is_empty(),
             "a coordinator without authority has no transition"
         );
+        if self.transitions.len() > 1 {
+            let mut owners = BTreeMap::new();
+            for (at, action) in self.in_flight().filter(|(_, it)| it.task != Verb::Notify) {
+                if let Some(rsc) = &action.rsc {
+                    let owner = *owners.entry(rsc.id.base()).or_insert(at.transition);
+                    assert_eq!(
+                        owner, at.transition,
+                        "one transition at a time acts on a resource"
+                    );
+                }
+            }
+        }
         for effect in effects {
             match effect {
                 Effect::Order(node, command) => {

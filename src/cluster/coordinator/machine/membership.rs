@@ -267,25 +267,16 @@ impl CoordinatorMachine {
         may_still_run: bool,
         effects: &mut Vec<Effect>,
     ) {
-        let State::Executing(t) = &mut self.state else {
-            return;
-        };
-        let lost: Vec<Action> = t
-            .execution
-            .in_flight()
-            .filter(|a| a.kind == ActionKind::Resource)
-            .filter(|a| is_affected(a))
-            .cloned()
+        let lost: Vec<(ActionRef, Action)> = (self.in_flight())
+            .filter(|(_, a)| a.kind == ActionKind::Resource && is_affected(a))
+            .map(|(at, a)| (at, a.clone()))
             .collect();
         if lost.is_empty() {
             return;
         }
-        let number = t.number;
-        for action in &lost {
-            t.execution.fail(action.id);
-        }
-        for action in lost.iter().filter(|_| may_still_run) {
-            let key = transition_key(&self.uuid, number, action);
+        lost.iter().for_each(|(at, _)| self.fail(*at));
+        for (at, action) in lost.iter().filter(|_| may_still_run) {
+            let key = transition_key(&self.uuid, at.transition, action);
             self.track_abandoned(action, &key);
             if let Some(command) = failure::pending_record(action, &key) {
                 self.write(WritePurpose::Other, command, effects);
@@ -298,26 +289,20 @@ impl CoordinatorMachine {
     /// have since been overwritten. Commands sent in this term are still valid, so the coordinator
     /// queries their nodes for the outcome instead of abandoning the commands.
     pub(super) fn on_missed_changes(&mut self, effects: &mut Vec<Effect>) {
-        if let State::Executing(t) = &self.state {
-            let commands = t
-                .execution
-                .in_flight()
-                .filter(|a| a.kind == ActionKind::Resource);
-            let removes_history = |a: &&Action| a.task == Verb::Cancel || a.task == Verb::Delete;
-            for action in commands.filter(|a| !removes_history(a)) {
-                let node = dispatch::executor_node(action).and_then(|name| self.id_of(name));
-                let (Some(node), Some(op)) = (node, action.op()) else {
-                    continue;
-                };
-                let key = transition_key(&self.uuid, t.number, action);
-                let request = NodeLevelAction::Account(op);
-                effects.push(match (&action.router, &action.node) {
-                    (Some(_), Some(remote)) => {
-                        Effect::Through(node, remote.name.clone(), key, request)
-                    }
-                    _ => Effect::Tell(node, key, request),
-                });
-            }
+        let has_result = |a: &Action| {
+            a.kind == ActionKind::Resource && a.task != Verb::Cancel && a.task != Verb::Delete
+        };
+        for (at, action) in self.in_flight().filter(|(_, a)| has_result(a)) {
+            let node = dispatch::executor_node(action).and_then(|name| self.id_of(name));
+            let (Some(node), Some(op)) = (node, action.op()) else {
+                continue;
+            };
+            let key = transition_key(&self.uuid, at.transition, action);
+            let request = NodeLevelAction::Account(op);
+            effects.push(match (&action.router, &action.node) {
+                (Some(_), Some(remote)) => Effect::Through(node, remote.name.clone(), key, request),
+                _ => Effect::Tell(node, key, request),
+            });
         }
         if self.authority != CommandAuthority::None {
             self.abort(Abort::restart("Changes were missed"), "", effects);
@@ -349,11 +334,7 @@ impl CoordinatorMachine {
                 if self.abandoned.values().any(|(_, key)| *key == entry.key) {
                     continue;
                 }
-                let waited_for = match (&self.state, self.current_action_id(&entry.key)) {
-                    (State::Executing(t), Some(action)) => t.execution.is_in_flight(action),
-                    _ => false,
-                };
-                if !waited_for {
+                if self.find_in_flight(&entry.key).is_none() {
                     effects.push(Effect::Tell(
                         id,
                         entry.key,
@@ -612,11 +593,14 @@ impl CoordinatorMachine {
 
     /// Returns the cluster options in effect.
     pub(super) fn options(&self) -> EffectiveOptions {
-        let input = Input {
+        EffectiveOptions::evaluate(&self.cib, &self.policy_input())
+    }
+
+    pub(super) fn policy_input(&self) -> Input {
+        Input {
             utc_offset_s: self.utc_offset_s,
             ..Input::at(self.now_s)
-        };
-        EffectiveOptions::evaluate(&self.cib, &input)
+        }
     }
 
     /// Returns the effective value of the first of these options that has one.

@@ -19,7 +19,7 @@ impl UnprobedMoves {
     /// Considers only probes that are ready or in flight, because others may depend on a stop.
     pub(super) fn find(execution: &GraphExecution) -> Self {
         let open = execution.ready_actions().chain(execution.in_flight());
-        let probes = open.filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
+        let probes = open.filter(|it| is_probe(it));
         let probed: BTreeSet<_> = probes.filter_map(placement).collect();
         if probed.is_empty() {
             return Self::default();

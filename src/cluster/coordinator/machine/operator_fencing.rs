@@ -49,13 +49,10 @@ impl CoordinatorMachine {
         self.cancel_unrequested_fencing(&name, effects);
         effects.push(Effect::Withdraw(name.clone()));
         // An operator confirms because the device hangs, so its result is not awaited.
-        if delegate == join::OPERATOR_DELEGATE
-            && let State::Executing(t) = &mut self.state
-        {
-            let in_flight = t.execution.in_flight();
-            let own = in_flight.filter(|it| fencing::fenced_node(it) == Some(&name));
-            for action in own.map(|it| it.id).collect::<Vec<_>>() {
-                t.execution.fail(action);
+        if delegate == join::OPERATOR_DELEGATE {
+            let own = (self.in_flight()).filter(|(_, it)| fencing::fenced_node(it) == Some(&name));
+            for at in own.map(|(at, _)| at).collect::<Vec<_>>() {
+                self.fail(at);
             }
         }
         let mut commands = vec![Lifecycle::Settle(proof).command()];

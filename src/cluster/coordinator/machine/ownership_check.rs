@@ -105,32 +105,12 @@ impl<'a> OwnershipCheck<'a> {
             && state.is_some_and(join::is_bound_by_lease)
     }
 
-    /// Whether a probe is ready or in flight for a resource that the record shows on the probed
-    /// node. The policy engine takes a resource without history for stopped, as after a refresh, and
-    /// plans to restart what depends on it or to let its node shut down. Stops, shutdowns and
-    /// pre-notifications therefore wait for such a probe, whose result aborts the transition if the
-    /// resource is running.
-    pub(super) fn awaits_probe_of_owner(&self, execution: &GraphExecution) -> bool {
-        let open = execution.ready_actions().chain(execution.in_flight());
-        let probes = open.filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
-        let probed: BTreeSet<(&str, &str)> = probes
-            .filter_map(|it| Some((&*it.node.as_ref()?.uuid, it.rsc.as_ref()?.id.base())))
-            .collect();
-        let mut owners =
-            (self.cib.filter(|_| !probed.is_empty()).into_iter()).flat_map(ownership::owners);
-        owners.any(|owner| probed.contains(&(owner.node_id(), owner.base_resource())))
-    }
-
     /// Whether the action is blocked by an entry that expires automatically.
     pub(super) fn is_blocked_until_expiry(&self, action: &Action) -> bool {
         self.blockers(action)
             .into_iter()
             .any(|owner| self.expires(owner))
     }
-}
-
-pub(super) fn is_stop_or_demote(action: &Action) -> bool {
-    matches!(action.task, Task::Resource(Verb::Stop | Verb::Demote))
 }
 
 pub(super) fn is_pre_notification(action: &Action) -> bool {
@@ -151,11 +131,11 @@ impl CoordinatorMachine {
         applies.then(|| self.cib.clone())
     }
 
-    /// Reports actions that the ownership record still blocks at the end of a transition. If the
+    /// Reports actions that the ownership record still blocks when a transition is at rest. If the
     /// owning node is online, its operation history must be in conflict with the ownership record.
     /// The resource is then probed once more on that node.
-    pub(super) fn report_blocked(&mut self, effects: &mut Vec<Effect>) {
-        let (State::Executing(t), Some(cib)) = (&self.state, self.ownership_cib()) else {
+    pub(super) fn report_blocked(&mut self, transition: i64, effects: &mut Vec<Effect>) {
+        let (t, Some(cib)) = (&self.transitions[&transition], self.ownership_cib()) else {
             return;
         };
         let check = OwnershipCheck {
@@ -163,7 +143,8 @@ impl CoordinatorMachine {
             peers: &self.peers,
         };
         let mut probes = Vec::new();
-        for action in t.execution.ready_actions() {
+        for action in (t.execution.ready_actions()).filter(|it| !check.is_blocked_until_expiry(it))
+        {
             for owner in check.blockers(action) {
                 self.is_blocked = true;
                 let (resource, node) = (owner.resource(), owner.node());

@@ -83,12 +83,13 @@ impl CoordinatorMachine {
                     && !it.is_pending()
                     && (is_gated || !needs_gate)
             };
-            if due.is_empty() || !due.iter().all(is_due) || self.has_outstanding_commands(id) {
+            if due.is_empty() || !due.iter().all(is_due) || self.has_outstanding_commands(id, &due)
+            {
                 return;
             }
             let identity = NodeIdentity::new(id, name.clone());
             // The policy engine already moves the addresses of a lost node. A change of the
-            // history would abort that transition, which then waits for the fencing.
+            // history would abort that transition.
             let is_online = self.is_recorded_online(id);
             for owner in due.iter().filter(|_| is_online) {
                 commands.push(record::delete_resource_history(
@@ -112,23 +113,24 @@ impl CoordinatorMachine {
         );
     }
 
-    /// Whether the node has outstanding commands, which it may still execute while its run lease is
-    /// valid.
-    fn has_outstanding_commands(&self, id: NodeId) -> bool {
-        let name = self.name_of(id);
-        let in_flight = match &self.state {
-            State::Executing(t) => t
-                .execution
-                .in_flight()
-                .filter(|it| it.task != Task::Fence)
-                .any(|it| dispatch::executor_node(it) == Some(&name)),
-            State::Idle | State::Planning(_) => false,
-        };
-        in_flight
-            || self
-                .abandoned
-                .keys()
-                .any(|(node, _)| *node == id.to_string())
+    /// Whether the node has outstanding commands for these addresses or their relatives, which it
+    /// may still execute while its run lease is valid.
+    fn has_outstanding_commands(&self, id: NodeId, addresses: &[OwnershipEntry<'_>]) -> bool {
+        let (name, node_id) = (self.name_of(id), id.to_string());
+        let sent = (self.in_flight()).filter(|(_, it)| dispatch::executor_node(it) == Some(&name));
+        let sent = sent.filter_map(|(_, it)| Some(it.rsc.as_ref()?.id.base()));
+        let abandoned = (self.abandoned.iter()).filter(|((node, _), _)| *node == node_id);
+        let mut resources = sent
+            .chain(abandoned.map(|(_, (op, _))| op.rsc.base()))
+            .peekable();
+        resources.peek().is_some() && {
+            let relations = Relations::read(self.cib.configuration());
+            let affected = addresses
+                .iter()
+                .map(|it| relations.component(it.base_resource()));
+            let affected: BTreeSet<_> = affected.chain([None]).collect();
+            resources.any(|it| affected.contains(&relations.component(it)))
+        }
     }
 
     pub(super) fn is_recorded_online(&self, id: NodeId) -> bool {
@@ -142,10 +144,7 @@ impl CoordinatorMachine {
         if matches!(self.authority, CommandAuthority::Alone(_)) {
             return minority::isolated_planning_input(&self.cib, &self.options(), self.settings.me);
         }
-        if self.evicted.is_empty() {
-            return degraded::with_bans(self.cib.clone());
-        }
-        let mut root = self.cib.root().clone();
+        let mut root = unprobed::without_rebalancing(self.cib.clone()).into_root();
         for (id, resource) in &self.evicted {
             if self.is_recorded_online(*id) {
                 let constraints = root

@@ -1,12 +1,18 @@
-//! CIB change handling. Results for the current transition confirm or fail its actions; any other
-//! relevant change aborts it. // rules/cluster §10
+//! CIB change handling. Results confirm or fail the actions of running transitions; any other
+//! relevant change aborts them. // rules/cluster §10
 
 use super::*;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{ExecStatus, OcfExit};
 
 impl CoordinatorMachine {
-    pub(super) fn on_cib(&mut self, before: &Cib, after: Cib, effects: &mut Vec<Effect>) {
+    pub(super) fn on_cib(
+        &mut self,
+        now: Mono,
+        before: &Cib,
+        after: Cib,
+        effects: &mut Vec<Effect>,
+    ) {
         self.cib = after;
         if self.authority == CommandAuthority::None {
             return;
@@ -19,6 +25,7 @@ impl CoordinatorMachine {
             self.abort(Abort::restart("Ownership change"), "", effects);
         }
         for change in cib_diff::compare(before, &self.cib.clone()) {
+            self.postpone_follow_up(now);
             self.on_cib_change(change, effects);
         }
     }
@@ -54,41 +61,45 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Whether an action of this graph takes the node down. If so, the removal of the node's
-    /// history is expected.
-    fn takes_node_down(&self, node: &str) -> bool {
-        matches!(&self.state, State::Executing(t) if t.downed.iter().any(|d| d == node))
+    /// Returns the transitions that will plan again once their own changes are complete.
+    fn unaborted(&self) -> impl Iterator<Item = &Transition> {
+        self.transitions.values().filter(|t| t.abort.is_none())
     }
 
-    /// Whether this graph has started a cleanup on the node.
-    fn has_started_cleanup(&self, node: &str) -> bool {
-        let State::Executing(t) = &self.state else {
-            return false;
-        };
-        t.execution.graph.synapses.iter().any(|s| {
-            matches!(s.action.task, Task::Forget | Task::Resource(Verb::Delete))
-                && s.action.node.as_ref().is_some_and(|n| *n.uuid == *node)
-                && (t.execution.is_in_flight(s.action.id) || t.execution.has_ended(s.action.id))
+    /// Whether a transition takes the node down. If so, the removal of its history is expected.
+    fn takes_node_down(&self, node: &str) -> bool {
+        self.unaborted().any(|t| t.downed.iter().any(|d| d == node))
+    }
+
+    /// Whether a transition has started such an action on the node.
+    fn has_started(&self, node: &str, is_match: impl Fn(&Action) -> bool) -> bool {
+        self.unaborted().map(|t| &t.execution).any(|execution| {
+            execution.graph.actions().any(|it| {
+                is_match(it)
+                    && it.node.as_ref().is_some_and(|n| *n.uuid == *node)
+                    && (execution.is_in_flight(it.id) || execution.has_ended(it.id))
+            })
         })
     }
 
-    /// Whether this graph is clearing the record of a probe that found its resource running. That
+    fn has_started_cleanup(&self, node: &str) -> bool {
+        self.has_started(node, |it| {
+            matches!(it.task, Task::Forget | Task::Resource(Verb::Delete))
+        })
+    }
+
+    /// Whether a graph is clearing the record of a probe that found its resource running. That
     /// record sits in `last_failure`, so a parameter change clears it during the restart. An abort
     /// would then skip the stop after a demotion, or place the stopped resource without stickiness.
     fn clears_probe_record(&self, node: &str, entry: &OpHistoryEntry) -> bool {
-        let State::Executing(t) = &self.state else {
-            return false;
-        };
         let is_probe = entry.op.task == Verb::Monitor && entry.op.interval_ms == 0;
         let found_running = entry.status == Some(ExecStatus::Done)
             && [OcfExit::OK, OcfExit::PROMOTED].contains(&entry.rc);
         is_probe
             && found_running
-            && t.execution.graph.actions().any(|it| {
+            && self.has_started(node, |it| {
                 it.task == Task::ClearFailures
-                    && it.node.as_ref().is_some_and(|n| *n.uuid == *node)
                     && it.rsc.as_ref().is_some_and(|rsc| rsc.id == entry.op.rsc)
-                    && (t.execution.is_in_flight(it.id) || t.execution.has_ended(it.id))
             })
     }
 
@@ -96,16 +107,13 @@ impl CoordinatorMachine {
     /// action is confirmed.
     fn on_op_removed(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
         self.update_foreign_operation(node, entry.op.rsc.as_str());
-        if let State::Executing(t) = &self.state {
-            let cancel = t.execution.in_flight().find(|a| {
-                a.task == Verb::Cancel
-                    && a.node.as_ref().is_some_and(|n| *n.uuid == *node)
-                    && a.cancels().as_ref() == Some(&entry.op)
-            });
-            if let Some(id) = cancel.map(|a| a.id) {
-                self.confirm(id);
-                return;
-            }
+        let cancel = self.in_flight().find(|(_, a)| {
+            a.task == Verb::Cancel
+                && a.node.as_ref().is_some_and(|n| *n.uuid == *node)
+                && a.cancels().as_ref() == Some(&entry.op)
+        });
+        if let Some((at, _)) = cancel {
+            return self.confirm(at);
         }
         // Any other removal, including a cleanup, aborts the transition, unless an action of this
         // graph has caused it and the graph remains valid.
@@ -131,45 +139,29 @@ impl CoordinatorMachine {
         // The policy engine does not see a notification's result, so it would repeat the same plan.
         let failed = entry.failed() && entry.op.task != Verb::Notify && !seeded(Bug::FailedIsDone);
         let operation = format!("{} on {name}", entry.op);
-        let current_id = self.current_action_id(&entry.key);
-        let action = match (&self.state, current_id) {
-            (State::Executing(t), Some(id)) => t.execution.action(id).cloned(),
-            _ => None,
-        };
-        let ignored = action.as_ref().and_then(|a| a.meta("on_fail")) == Some("ignore");
         effects.push(Effect::Say(format_result(&operation, entry)));
         // A connection resource has the same name as its remote node.
         if failed && entry.op.task == Verb::Monitor && entry.op.interval_ms > 0 {
             self.fail_actions_on_remote(&NodeName::from(entry.op.rsc.as_str()), effects);
         }
-        let State::Executing(t) = &mut self.state else {
-            if entry.op.interval_ms == 0 || failed {
-                self.abort(
-                    Abort::restart(unexpected_result_reason(entry, &self.uuid)),
-                    &operation,
-                    effects,
-                );
-            }
-            return;
-        };
-        match current_id {
-            Some(id) if t.execution.is_in_flight(id) => {
-                if failed && !ignored {
-                    let priority = t.execution.priority(id) + 1;
-                    t.execution.fail_and_notify(id);
+        match self.find_action(&entry.key) {
+            Some((at, action)) if self.execution(at).is_in_flight(at.id) => {
+                if failed && action.meta("on_fail") != Some("ignore") {
                     let abort = Abort {
-                        priority,
+                        priority: self.execution(at).priority(at.id) + 1,
                         completion: Completion::Restart,
                         text: "Event failed",
                     };
+                    self.transition_mut(at).execution.fail_and_notify(at.id);
                     self.abort(abort, &operation, effects);
                 } else {
-                    t.execution.confirm(id);
+                    self.confirm(at);
                 }
             }
             // Ignore a successful result for an action that has already ended. It is a repeat, such
             // as a later result of a recurring operation or the last_failure copy of an entry.
-            Some(id) if t.execution.has_ended(id) && !failed => {}
+            Some((at, _)) if self.execution(at).has_ended(at.id) && !failed => {}
+            None if self.transitions.is_empty() && entry.op.interval_ms > 0 && !failed => {}
             _ => self.abort(
                 Abort::restart(unexpected_result_reason(entry, &self.uuid)),
                 &operation,
@@ -181,39 +173,37 @@ impl CoordinatorMachine {
     /// Handles a command that will not be executed: the actions that depend on it are replanned.
     pub(super) fn on_not_executed(
         &mut self,
+        now: Mono,
         key: &TransitionKey,
         reason: &str,
         effects: &mut Vec<Effect>,
     ) {
         self.resolve_abandoned(key);
         self.forget_interrupted_command(key);
-        let Some(id) = self.current_action_id(key) else {
+        let Some((at, _)) = self.find_in_flight(key) else {
             return;
         };
-        let State::Executing(t) = &mut self.state else {
-            return;
-        };
-        if t.execution.is_in_flight(id) {
-            t.execution.fail(id);
-            self.abort(Abort::restart(backoff::REJECTED), reason, effects);
+        self.fail(at);
+        let t = &self.transitions[&at.transition];
+        if t.abort.is_none() {
+            self.repeats.record_outcome(!t.execution.made_progress());
         }
+        self.abort_transition(
+            at.transition,
+            Abort::restart(backoff::REJECTED),
+            reason,
+            effects,
+        );
+        self.request_plan_unless_pausing(now, PlanReason::StateChanged);
     }
 
     /// Fails overdue actions and records the timeout. // rules/cluster §9.3
     pub(super) fn fail_overdue_actions(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let State::Executing(t) = &mut self.state else {
-            return;
-        };
-        let number = t.number;
-        for id in t.execution.overdue(now) {
-            let State::Executing(t) = &mut self.state else {
-                return;
-            };
-            let Some(action) = t.execution.action(id).cloned() else {
-                continue;
-            };
-            t.execution.fail(id);
-            let key = transition_key(&self.uuid, number, &action);
+        let overdue =
+            (self.in_flight()).filter(|(at, _)| self.execution(*at).is_overdue(at.id, now));
+        for (at, action) in overdue.map(|(at, it)| (at, it.clone())).collect::<Vec<_>>() {
+            self.fail(at);
+            let key = transition_key(&self.uuid, at.transition, &action);
             self.abort(Abort::restart("Action lost"), &action.key, effects);
             if action.kind == ActionKind::Resource
                 && matches!(self.authority, CommandAuthority::Leader(_))
@@ -226,17 +216,10 @@ impl CoordinatorMachine {
 
     /// Confirms cancellations of operations that are not in the history.
     pub(super) fn confirm_cancelled(&mut self) {
-        let State::Executing(t) = &self.state else {
-            return;
-        };
-        let cancelled: Vec<ActionId> = t
-            .execution
-            .in_flight()
-            .filter(|a| a.task == Verb::Cancel && !self.cancel_target_exists(a))
-            .map(|a| a.id)
-            .collect();
-        for id in cancelled {
-            self.confirm(id);
+        let cancelled = (self.in_flight())
+            .filter(|(_, a)| a.task == Verb::Cancel && !self.cancel_target_exists(a));
+        for at in cancelled.map(|(at, _)| at).collect::<Vec<_>>() {
+            self.confirm(at);
         }
     }
 
@@ -258,7 +241,7 @@ impl CoordinatorMachine {
             .any(|op| op.id() == Some(entry.as_str()))
     }
 
-    fn name_of_uuid(&self, uuid: &str) -> String {
+    pub(super) fn name_of_uuid(&self, uuid: &str) -> String {
         self.members
             .iter()
             .find(|(id, _)| id.to_string() == uuid)

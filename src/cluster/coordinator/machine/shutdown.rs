@@ -12,9 +12,10 @@ pub(super) struct UnprobedNodes(BTreeSet<NodeName>);
 impl UnprobedNodes {
     /// Finds the nodes with a probe that has not ended.
     pub(super) fn find(execution: &GraphExecution) -> Self {
-        let probes = execution.graph.actions().filter(|it| {
-            it.task == Verb::Monitor && it.interval_ms() == 0 && !execution.has_ended(it.id)
-        });
+        let probes = execution
+            .graph
+            .actions()
+            .filter(|it| is_probe(it) && !execution.has_ended(it.id));
         let nodes = probes.filter_map(|it| Some(it.node.as_ref()?.name.clone()));
         Self(nodes.collect())
     }
