@@ -101,6 +101,10 @@ fn link() {
     let is_static = target("FEATURE")
         .split(',')
         .any(|feature| feature == "crt-static");
+    if is_static && target("ENV") == "gnu" {
+        // std refers to this function weakly. Without it, the daemon forks itself for each agent.
+        println!("cargo:rustc-link-arg-bins=-Wl,-u,posix_spawn_file_actions_addchdir_np");
+    }
     let is_supported = target("OS") == "linux" && target("ENV") == "gnu" && !is_static;
     if is_supported && env::var_os("SYSTOLE_PIE").is_none() {
         println!("cargo:rustc-link-arg-bins=-no-pie");
