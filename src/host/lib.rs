@@ -24,6 +24,11 @@ pub mod balance;
 #[doc(hidden)]
 pub mod in_process;
 
+#[doc(hidden)]
+pub mod health_check;
+#[doc(hidden)]
+pub mod kernel_events;
+
 mod released;
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 38] = [
+const ORDER: [&str; 40] = [
     "seeded",
     "terms",
     "xml",
@@ -27,6 +27,8 @@ const ORDER: [&str; 38] = [
     "balance",
     "vrrp",
     "in_process",
+    "health_check",
+    "kernel_events",
     "agents",
     "link",
     "lifecycle",

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::{self, Mono};
@@ -29,14 +30,21 @@ use super::types::{
 
 mod agent_metadata;
 mod dispatch;
+mod failure_watch;
 mod file_version;
+mod health;
+mod invoke;
 mod journal_store;
 mod logging;
 
 pub use agent_metadata::metadata_text;
 use agent_metadata::read_metadata;
 use dispatch::AttributeReader;
+use failure_watch::FailureWatch;
 use file_version::FileVersion;
+use health::MonitorCheck;
+use invoke::run_masked;
+pub use invoke::{run_agent, run_agent_with_output};
 use journal_store::JournalStore;
 use logging::{log_failure, log_output, log_success, record_result_metrics};
 
@@ -86,7 +94,8 @@ impl Config {
     /// Returns the default agent concurrency for this machine.
     pub fn default_concurrency() -> usize {
         let cpus = std::thread::available_parallelism().map_or(2, usize::from);
-        (cpus * 4).max(16)
+        // The coordinator sends up to eight commands per core, and monitors need room beside them.
+        (cpus * 10).max(24)
     }
 }
 
@@ -215,10 +224,6 @@ impl Handle {
 const EVENT_QUEUE_CAPACITY: usize = 1024;
 /// A step costs time for every resource of the node, so it takes all queued events, up to this many.
 const MAX_EVENTS_PER_STEP: usize = 32;
-/// Number of attempts to load a secret. A node that has just rejoined may still be receiving the
-/// secrets it missed from its peers.
-const SECRET_LOAD_ATTEMPTS: u32 = 15;
-const SECRET_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Starts the executor and returns a receiver for its requests to the daemon. The channel has no
 /// capacity limit, because the executor and the daemon could otherwise block on each other. In
@@ -270,7 +275,10 @@ pub fn start_with_agent_registry(
     let (journal_store, journal) = JournalStore::open(registry_dir.join("operations"));
     machine.journal = journal;
     let units = UnitAdopter::spawn(Arc::clone(&agent_env));
+    // Agent results must not queue behind commands.
+    let results = mpsc::unbounded_channel();
     let driver = ExecutorDriver {
+        failure_watch: FailureWatch::new(Arc::clone(&agent_env), units.clone(), results.0.clone()),
         units: units.clone(),
         inherited: Arc::default(),
         machine,
@@ -280,8 +288,7 @@ pub fn start_with_agent_registry(
         pending_versions: BTreeMap::new(),
 
         calls,
-        // Agent results must not queue behind commands.
-        results: mpsc::unbounded_channel(),
+        results,
         kills: BTreeMap::new(),
         groups: ControlGroup::base(config.place.node.as_str()),
         out,
@@ -352,6 +359,7 @@ fn create_directories(config: &Config) {
 struct ExecutorDriver {
     machine: Machine,
     journal_store: JournalStore,
+    failure_watch: FailureWatch,
     newest_term: Arc<AtomicU64>,
     /// Cached metadata, with the version of the agent file that it was read from.
     metadata_cache: BTreeMap<AgentName, (FileVersion, Arc<Metadata>)>,
@@ -427,6 +435,14 @@ impl ExecutorDriver {
         let events = std::iter::once(Event::TermSeen(newest_term)).chain(events);
         self.machine.step_all(now, events, &mut effects);
 
+        for (op, outcome) in self.machine.tolerated_failures.drain(..) {
+            let (resource, reason) = (
+                &op.rsc,
+                outcome.reason.as_deref().unwrap_or(outcome.rc.text()),
+            );
+            tracing::warn!(%resource, "tolerating a failure of {op}: {reason}");
+        }
+
         // Persist the counter before any effect of this step exposes a new call id.
         self.calls.record_used(self.machine.last_call());
         self.journal_store.save(&self.machine.journal);
@@ -483,6 +499,7 @@ impl ExecutorDriver {
                 }
                 Effect::Gone(rsc) => {
                     self.local.set_may_run(&rsc, false);
+                    self.failure_watch.end(&rsc);
                     if let Some(guard) = &self.guard {
                         guard.0(&rsc, None);
                     }
@@ -529,6 +546,8 @@ impl ExecutorDriver {
             systemd::mark_urgent(&mut call);
         }
         self.units.begin(&call);
+        self.failure_watch.begin(&call, group.as_ref());
+        let is_first_run = self.machine.is_first_run(&call.rsc);
         let unit = systemd::is_unit(&call.agent).then(|| (self.units.clone(), call.clone()));
         let local = Arc::clone(&self.local);
         let attributes = self.attributes.get().cloned();
@@ -560,6 +579,8 @@ impl ExecutorDriver {
                 Ok(()) => {
                     let rsc = call.rsc.clone();
                     let labels = (call.agent.to_string(), call.task.to_string());
+                    let check = MonitorCheck::of(&call, is_first_run);
+                    let mut stop = std::pin::pin!(wait_for_stop_request(stop).fuse());
                     let run = run_masked(
                         &agent_env,
                         call,
@@ -567,9 +588,12 @@ impl ExecutorDriver {
                         attributes,
                         run_group,
                         Some(registry_dir),
-                        wait_for_stop_request(stop),
+                        &mut stop,
                     );
-                    let (outcome, output) = run.await;
+                    let (mut outcome, output) = run.await;
+                    if let Some(check) = check {
+                        outcome = check.apply(outcome, stop).await;
+                    }
                     let took = Duration::from_millis(outcome.run_ms);
                     counts::ACTIONS.observe_duration([&labels.0, &labels.1], took);
                     agent_output.record_output(rsc, output.last_lines);
@@ -721,155 +745,6 @@ async fn wait_for_stop_request(stop: oneshot::Receiver<()>) {
     if stop.await.is_err() {
         std::future::pending::<()>().await;
     }
-}
-
-/// Locates and runs an agent, and returns its outcome.
-pub async fn run_agent(
-    agent_env: &AgentEnvironment,
-    call: Invocation,
-    group: Option<ControlGroup>,
-    registry_dir: Option<PathBuf>,
-    stop: impl Future<Output = ()>,
-) -> Outcome {
-    run_agent_with_output(agent_env, call, group, registry_dir, stop)
-        .await
-        .0
-}
-
-/// Like `run_agent`, but also returns the agent's output.
-pub async fn run_agent_with_output(
-    agent_env: &AgentEnvironment,
-    call: Invocation,
-    group: Option<ControlGroup>,
-    registry_dir: Option<PathBuf>,
-    stop: impl Future<Output = ()>,
-) -> (Outcome, RunOutput) {
-    let masker = SecretMasker::default();
-    run_masked(agent_env, call, &masker, None, group, registry_dir, stop).await
-}
-
-/// Runs an agent. Secrets are masked in its exit reason, which is stored in the CIB, and its output.
-async fn run_masked(
-    agent_env: &AgentEnvironment,
-    mut call: Invocation,
-    masker: &SecretMasker,
-    attributes: Option<AttributeReader>,
-    group: Option<ControlGroup>,
-    registry_dir: Option<PathBuf>,
-    stop: impl Future<Output = ()>,
-) -> (Outcome, RunOutput) {
-    let without_output = |outcome| (outcome, RunOutput::default());
-    if systemd::is_unit(&call.agent) {
-        return without_output(systemd::run(agent_env, &call, stop).await);
-    }
-    if call.agent.is_connection() {
-        return without_output(connection_outcome(&call.task));
-    }
-    let program = match find::find(agent_env, &call.agent) {
-        Ok(program) => program,
-        Err(error) => return without_output(agent_not_found_outcome(&call, &error)),
-    };
-    let configured = call.params.clone();
-    let mut loaded = secrets::resolve(&agent_env.secrets, call.rsc.base(), &mut call.params);
-    let mut attempts = 0;
-    while loaded.is_err() && call.task != Verb::Stop && attempts < SECRET_LOAD_ATTEMPTS {
-        tokio::time::sleep(SECRET_RETRY_DELAY).await;
-        loaded = secrets::resolve(&agent_env.secrets, call.rsc.base(), &mut call.params);
-        attempts += 1;
-    }
-    if let Err(error) = loaded {
-        if call.task != Verb::Stop {
-            let rc = OcfExit::NOT_CONFIGURED;
-            return without_output(Outcome::failed(
-                ExecStatus::NoSecrets,
-                rc,
-                error.to_string(),
-            ));
-        }
-        secrets::remove_references(&mut call.params);
-    }
-    let ocf = call.agent.standard() == Standard::Ocf;
-    if ocf && matches!(call.task, Verb::Reload | Verb::ReloadAgent) {
-        let metadata = read_metadata(agent_env, &call.agent).await;
-        call.task = reload_task(metadata.ok().as_ref());
-    }
-    let mut spec = if ocf {
-        ocf::spec(agent_env, program.clone(), &call)
-    } else {
-        lsb::spec(agent_env, program.clone(), &call)
-    };
-    spec.group = group;
-    spec.register = registry_dir;
-    let output = dispatch::run(attributes, spec, stop).await;
-    let secrets = agent_output::secret_values(masker, &configured, &call.params);
-    log_output(&call, &output, &secrets);
-    let mut outcome = if ocf {
-        ocf::outcome(&output, &program, call.timeout_ms)
-    } else {
-        lsb::outcome(
-            &output,
-            &program,
-            call.timeout_ms,
-            call.task == Verb::Monitor,
-        )
-    };
-    outcome.reason = outcome.reason.map(|text| mask_values(&text, &secrets));
-    if matches!(outcome.rc, OcfExit::OK | OcfExit::PROMOTED) {
-        for line in agent_output::log_lines(&output, &secrets, call.task == Verb::Monitor) {
-            tracing::info!(resource = %call.rsc, operation = %call.task, "agent: {line}");
-        }
-    }
-    (outcome, RunOutput::new(output, secrets))
-}
-
-/// Returns the outcome of an operation on a remote node connection when the caller is the guard
-/// process or a tool. Connections exist only inside the daemon, so these callers always see the
-/// connection as stopped.
-fn connection_outcome(task: &Verb) -> Outcome {
-    match task {
-        Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),
-        Verb::Stop => Outcome::done(OcfExit::OK.0),
-        _ => {
-            let reason = "a connection to a remote node can only be made by the cluster";
-            Outcome::failed(
-                ExecStatus::NotSupported,
-                OcfExit::UNIMPLEMENTED,
-                reason.to_owned(),
-            )
-        }
-    }
-}
-
-/// Returns the reload action to use. Agents older than OCF 1.1 call it `reload`.
-/// // rules/cluster §13.3
-fn reload_task(metadata: Option<&Metadata>) -> Verb {
-    let has = |it: &Metadata, verb: &Verb| it.actions.iter().any(|name| name == verb.as_str());
-    let supports = |verb: &Verb| metadata.is_some_and(|it| has(it, verb));
-    if supports(&Verb::Reload) && !supports(&Verb::ReloadAgent) {
-        Verb::Reload
-    } else {
-        Verb::ReloadAgent
-    }
-}
-
-fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outcome {
-    // Report a missing agent as "not installed". For a probe or stop, that result means that the
-    // resource is not running.
-    let (status, rc) = match error {
-        AgentLookupError::Missing(_) | AgentLookupError::BadName(_) => {
-            (ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED)
-        }
-        AgentLookupError::Unsafe(_) => (ExecStatus::Error, OcfExit::INSUFFICIENT_PRIV),
-        AgentLookupError::Class(_) => (ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED),
-    };
-    let (resource, operation) = (&call.rsc, &call.task);
-    tracing::warn!(
-        %resource,
-        %operation,
-        %error,
-        "failed to run agent for {operation} of {resource}: {error}"
-    );
-    Outcome::failed(status, rc, error.to_string())
 }
 
 #[cfg(test)]

@@ -90,6 +90,8 @@ pub struct Machine {
     pub(super) journal: OperationJournal,
     /// Set by the driver.
     pub(super) inherited: InheritedResources,
+    /// The failures that the last step has not reported, for the log.
+    pub(super) tolerated_failures: Vec<(OpKey, Outcome)>,
 }
 
 /// Placeholder for the coordinator's UUID in the key of an operation that no coordinator requested.
@@ -120,6 +122,7 @@ impl Machine {
             suspended: BTreeMap::new(),
             journal: OperationJournal::default(),
             inherited: InheritedResources::default(),
+            tolerated_failures: Vec::new(),
         }
     }
 
@@ -141,6 +144,7 @@ impl Machine {
         events: impl IntoIterator<Item = Event>,
         effects: &mut Vec<Effect>,
     ) {
+        self.tolerated_failures.clear();
         for event in events {
             self.handle(now, event, effects);
         }
@@ -177,6 +181,8 @@ impl Machine {
                 self.report_known_results(effects);
             }
             Event::Tell => self.report_known_results(effects),
+            // The guard may remove a suspended address, which is no failure.
+            Event::Look(rsc) if self.suspended.contains_key(&rsc) => {}
             Event::Look(rsc) => self.make_monitors_due(now, &rsc),
             Event::Leaving => self.leaving = true,
             Event::KillAll => self.kill_all(effects),
@@ -603,12 +609,20 @@ impl Machine {
         }
     }
 
-    /// Makes a resource's recurring operations due immediately.
+    /// Runs a resource's most frequent monitor now. The others may be costly.
     fn make_monitors_due(&mut self, now: Now, rsc: &RscId) {
-        let resource = self.resources.get_mut(rsc).into_iter();
-        for recurring in resource.flat_map(|rsc| rsc.recurring.values_mut()) {
-            recurring.due = recurring.due.map(|due| due.min(now.mono));
+        let all =
+            (self.resources.get_mut(rsc).into_iter()).flat_map(|it| it.recurring.values_mut());
+        let monitors = all.filter(|it| it.command.op.task == Verb::Monitor);
+        if let Some(monitor) = monitors.min_by_key(|it| it.command.op.interval_ms) {
+            monitor.run_early(now.mono);
         }
+    }
+
+    /// Whether a resource's running operation is no repetition.
+    pub(super) fn is_first_run(&self, rsc: &RscId) -> bool {
+        let running = self.resources.get(rsc).and_then(|it| it.running.as_ref());
+        running.is_some_and(|it| !it.op.is_repeat)
     }
 
     /// Queues the recurring operations that are due.
@@ -704,7 +718,13 @@ impl Machine {
         }
     }
 
-    fn on_agent_exit(&mut self, now: Now, run: RunId, outcome: Outcome, effects: &mut Vec<Effect>) {
+    fn on_agent_exit(
+        &mut self,
+        now: Now,
+        run: RunId,
+        mut outcome: Outcome,
+        effects: &mut Vec<Effect>,
+    ) {
         let found = self.resources.iter_mut().find_map(|(id, rsc)| {
             let is_this_run = rsc
                 .running
@@ -731,6 +751,10 @@ impl Machine {
                 self.resources.remove(&id);
             }
             return;
+        }
+        if (rsc.recurring.get_mut(&command.op)).is_some_and(|it| it.tolerates(&outcome)) {
+            let failure = std::mem::replace(&mut outcome, Outcome::done(command.key.target_rc));
+            self.tolerated_failures.push((command.op.clone(), failure));
         }
         rsc.history.record_run(&command, &outcome);
         rsc.history.notify_guard(&id, effects);

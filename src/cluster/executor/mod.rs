@@ -25,6 +25,8 @@ pub mod driver;
 
 pub use agent_output::{AgentOutputStore, FAILURE_OUTPUT_QUERY, FailureOutput, RunOutput};
 pub use machine::{Machine, Now};
+#[doc(hidden)]
+pub use recurring::TOLERATED_FAILURES_PARAMETER;
 pub use types::{
     Command, CommandRejection, DeviceTask, Digests, Effect, Event, Execution, Invocation, Metadata,
     OperationCommand, Outcome, Parameter, PendingWriteMode, Report, RunId,

@@ -3,7 +3,7 @@
 //! results are reported. // rules/cluster §14.1
 
 use crate::clock::Mono;
-use crate::terms::{ExecStatus, OcfExit};
+use crate::terms::{ExecStatus, OcfExit, Verb};
 
 use super::types::{OperationCommand, Outcome};
 
@@ -20,7 +20,14 @@ pub(super) struct RecurringOp {
     pub(super) changed_s: Option<i64>,
     /// Time of the next run; `None` while queued or running.
     pub(super) due: Option<Mono>,
+    /// Whether an event has occurred that the current run may have missed.
+    is_outdated: bool,
+    /// The number of runs in a row that have failed.
+    failures: u32,
 }
+
+/// The monitor parameter that sets how many failures in a row are not reported.
+pub const TOLERATED_FAILURES_PARAMETER: &str = "tolerated-failures";
 
 /// The transition does not wait for an operation whose start delay is longer than this.
 /// // rules/cluster §13.2
@@ -35,6 +42,8 @@ impl RecurringOp {
             last_reported: None,
             changed_s: None,
             due,
+            is_outdated: false,
+            failures: 0,
         }
     }
 
@@ -65,9 +74,45 @@ impl RecurringOp {
         self.due = self.due.map(|_| now);
     }
 
+    /// Runs the operation now, or again after the current run. That shortens neither its start delay
+    /// nor the time for which failures are tolerated.
+    pub(super) fn run_early(&mut self, now: Mono) {
+        match &mut self.due {
+            _ if self.failures > 0 => {}
+            Some(due) if self.changed_s.is_some() => *due = now.min(*due),
+            Some(_) => {}
+            None => self.is_outdated = true,
+        }
+    }
+
+    /// Counts an outcome, and returns whether it is a failure that is not to be reported. A resource
+    /// that is active or promoted although it should not be is always reported.
+    pub(super) fn tolerates(&mut self, outcome: &Outcome) -> bool {
+        let (expected, rc) = (OcfExit(self.command.key.target_rc), outcome.rc.effective());
+        let limit = self
+            .command
+            .param(TOLERATED_FAILURES_PARAMETER)
+            .and_then(|it| it.parse().ok());
+        let has_failed = outcome.status != ExecStatus::Done || rc != expected;
+        let Some(limit) = limit.filter(|_| has_failed && self.command.op.task == Verb::Monitor)
+        else {
+            self.failures = 0;
+            return false;
+        };
+        let is_promoted = matches!(rc, OcfExit::PROMOTED | OcfExit::FAILED_PROMOTED);
+        let is_unsafe =
+            expected == OcfExit::NOT_RUNNING || is_promoted && expected != OcfExit::PROMOTED;
+        self.failures = self.failures.saturating_add(1);
+        self.is_outdated = false;
+        self.failures <= limit && !is_unsafe
+    }
+
     /// Records a finished run and returns whether its result must be reported.
     pub(super) fn record_run(&mut self, outcome: &Outcome, now: Mono, wall_s: i64) -> bool {
-        self.due = Some(now.plus(self.command.op.interval_ms));
+        self.due = Some(match std::mem::take(&mut self.is_outdated) {
+            true => now,
+            false => now.plus(self.command.op.interval_ms),
+        });
         let result = (outcome.status, outcome.rc);
         let is_changed = self.last_reported != Some(result);
         if self

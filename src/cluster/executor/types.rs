@@ -424,6 +424,24 @@ pub struct Invocation {
     pub kill_process_only: bool,
 }
 
+impl Invocation {
+    pub(super) fn param(&self, name: &str) -> Option<&str> {
+        let found = self.params.iter().find(|(key, _)| key == name);
+        found.map(|(_, value)| value.as_str())
+    }
+
+    pub(super) fn is_recurring(&self) -> bool {
+        self.param("CRM_meta_interval").is_some_and(|ms| ms != "0")
+    }
+
+    /// Whether this is a recurring monitor for a role other than Stopped.
+    pub(super) fn monitors_running_service(&self) -> bool {
+        self.task == Verb::Monitor
+            && self.is_recurring()
+            && self.param("CRM_meta_op_target_rc") != Some("7")
+    }
+}
+
 /// Omits parameter values, which may be passwords.
 impl fmt::Debug for Invocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,8 +1,12 @@
 //! Notification of link changes and address removals.
 
 use std::io;
+use std::net::IpAddr;
 use std::os::fd::{AsRawFd, OwnedFd};
 
+use netlink_packet_core::{NetlinkMessage, NetlinkPayload};
+use netlink_packet_route::RouteNetlinkMessage;
+use netlink_packet_route::address::AddressAttribute;
 use nix::libc;
 use nix::sys::socket::{
     AddressFamily, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, socket,
@@ -10,6 +14,7 @@ use nix::sys::socket::{
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv};
 use socket2::{SockFilter, SockRef};
+use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 /// Registers a descriptor with the runtime for readiness notifications.
@@ -48,6 +53,28 @@ impl LinkEvents {
         let groups = libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV6_IFADDR;
         bind(fd.as_raw_fd(), &NetlinkAddr::new(0, groups.cast_unsigned()))?;
         Ok(Self(register_fd(fd)?))
+    }
+
+    /// Waits until an address is removed. A buffer overrun loses events.
+    pub(crate) async fn removed_address(&self) -> io::Result<IpAddr> {
+        let mut buffer = [0_u8; 512];
+        loop {
+            let read = |fd: &OwnedFd| match recv(fd, &mut buffer, RecvFlags::empty()) {
+                Err(Errno::NOBUFS | Errno::INTR) => Ok(0),
+                result => Ok(result?.0),
+            };
+            let length = self.0.async_io(Interest::READABLE, read).await?;
+            let payload = NetlinkMessage::deserialize(&buffer[..length]).map(|it| it.payload);
+            if let Ok(NetlinkPayload::InnerMessage(RouteNetlinkMessage::DelAddress(message))) =
+                payload
+            {
+                for attribute in message.attributes {
+                    if let AddressAttribute::Address(address) = attribute {
+                        return Ok(address);
+                    }
+                }
+            }
+        }
     }
 
     /// Waits for a change and consumes all queued events. The caller then queries the full state

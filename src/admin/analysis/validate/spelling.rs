@@ -1,6 +1,10 @@
 //! Detects misspelt meta attributes, operation names and fencer parameters. Users, rules and agents
 //! may define their own names, so an unknown name is reported only if it is close to a known name.
 
+use systole_cluster::coordinator::restart_backoff;
+use systole_cluster::executor::TOLERATED_FAILURES_PARAMETER;
+use systole_host::health_check::{self, HealthCheck};
+
 use crate::{cib::config::device, language::closest_match, ops::object::is_resource, xml::Element};
 
 /// Meta attributes of resources and clones, including legacy names.
@@ -34,6 +38,8 @@ pub(crate) const META_ATTRIBUTES: &[&str] = &[
     "remote-port",
     "requires",
     "resource-stickiness",
+    restart_backoff::ATTRIBUTE,
+    restart_backoff::MAX_ATTRIBUTE,
     "stop-grace",
     "target-role",
 ];
@@ -109,12 +115,23 @@ fn collect_misspellings(
         };
         match child.tag() {
             "meta_attributes" => {
-                nvpair_names(child).for_each(|name| report(suggest_meta_attribute(name)))
+                nvpair_names(child).for_each(|name| report(suggest_meta_attribute(name)));
+                child
+                    .children()
+                    .for_each(|it| report(check_failure_handling(it, false)));
             }
             "operations" => {
                 let ops = child.children().filter(|op| changed(op));
                 ops.filter_map(|op| op.get("name"))
                     .for_each(|name| report(suggest_operation(name)));
+                for op in child.children().filter(|op| changed(op)) {
+                    for set in op.children() {
+                        let is_read =
+                            op.get("name") == Some("monitor") && set.is("instance_attributes");
+                        set.children()
+                            .for_each(|it| report(check_failure_handling(it, is_read)));
+                    }
+                }
             }
             "instance_attributes" if is_fence_device => {
                 nvpair_names(child).for_each(|name| report(suggest_fencing_parameter(name)))
@@ -133,6 +150,30 @@ fn suggest_meta_attribute(name: &str) -> Option<String> {
     Some(format!(
         "there is no meta attribute {name:?} (did you mean {meant:?}?)"
     ))
+}
+
+/// Reports a setting for failure handling that is misspelt, misplaced or invalid.
+fn check_failure_handling(pair: &Element, is_monitor_parameter: bool) -> Option<String> {
+    const PARAMETERS: [&str; 2] = [health_check::PARAMETER, TOLERATED_FAILURES_PARAMETER];
+    let (name, value) = (pair.get("name")?, pair.get("value")?);
+    let cause = match name {
+        _ if PARAMETERS.contains(&name) && !is_monitor_parameter => {
+            format!("it is a parameter of a monitor: write `op monitor interval=10s {name}=...`")
+        }
+        health_check::PARAMETER => value.parse::<HealthCheck>().err()?,
+        TOLERATED_FAILURES_PARAMETER if value.parse::<u32>().is_err() => {
+            format!("{value:?} is not a count: write a number such as 2")
+        }
+        restart_backoff::ATTRIBUTE | restart_backoff::MAX_ATTRIBUTE => match is_monitor_parameter {
+            true => format!("it is a meta attribute: write `meta {name}=...`"),
+            false => crate::terms::span::parse_ms(value).err()?.to_string(),
+        },
+        _ if is_monitor_parameter => {
+            format!("did you mean {:?}?", closest_known_name(name, &PARAMETERS)?)
+        }
+        _ => return None,
+    };
+    Some(format!("{name} is ignored: {cause}"))
 }
 
 fn suggest_operation(name: &str) -> Option<String> {

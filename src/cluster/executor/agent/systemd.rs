@@ -9,6 +9,7 @@ mod adoption;
 mod bus;
 mod cgroup;
 mod drop_in;
+mod state_changes;
 
 use std::future::Future;
 use std::time::Duration;
@@ -27,6 +28,7 @@ use bus::{ManagerProxy, UnitProxy};
 pub(crate) use cgroup::containing_cgroup;
 #[doc(hidden)]
 pub use cgroup::kill_cgroup;
+pub(crate) use state_changes::UnitChanges;
 
 /// Internal action that kills a unit if the unit has not stopped by the stop deadline. No agent
 /// implements this action.

@@ -56,6 +56,11 @@ impl UnitAdopter {
         });
     }
 
+    /// Whether the cluster manages this resource, which need not be a unit.
+    pub(crate) fn is_managed(&self, rsc: &RscId) -> bool {
+        (self.0.borrow().managed.as_ref()).is_none_or(|all| all.contains(rsc.base()))
+    }
+
     /// Call this before an action. A start or stop handles the drop-in itself.
     pub(crate) fn begin(&self, call: &Invocation) {
         if call.task != Verb::Monitor {
