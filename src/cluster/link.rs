@@ -26,6 +26,9 @@ use tokio_rustls::client::TlsStream;
 
 pub(crate) use source::{connect_from, set_member_addresses, source_address};
 
+/// From this many members on, learners send and get fewer messages.
+pub(crate) const LARGE_CLUSTER_MEMBERS: usize = 12;
+
 /// The longest round trip to which timeouts adapt. A slower link counts as broken.
 pub(crate) const MAX_ROUND_TRIP_MS: u64 = 4_000;
 /// How long a reply is awaited if waiting delays nothing else.

@@ -276,6 +276,7 @@ async fn run(
             probes.insert(node, tokio::task::spawn_local(probe));
         }
         machine.set_excluded(progress.excluded());
+        machine.set_address_lease(progress.has_address_lease());
         machine.step(now, event, &mut effects);
         let mut for_daemon = Vec::new();
         for effect in effects.drain(..) {

@@ -91,6 +91,8 @@ pub struct Machine {
     long_leases: long_leases::LongLeases,
     /// The loss timeout; 0 if a suspected node counts as lost at once.
     loss_ms: u64,
+    /// Whether the option `address-lease` is set.
+    has_address_lease: bool,
     startup: Startup,
     /// The value of `renewed_at` at the last [`Effect::ShortLeaseLapsed`], so that each lapse is
     /// reported once.
@@ -170,6 +172,7 @@ impl Machine {
             quorum: QuorumLeaseState::new(),
             long_leases: long_leases::LongLeases::default(),
             loss_ms: 0,
+            has_address_lease: false,
             startup: Startup::default(),
             lapsed_after: Mono(0),
         }
@@ -845,6 +848,7 @@ fn majority_ack_time(
 mod detector;
 mod long_leases;
 mod policy_reports;
+mod slow_heartbeats;
 mod voter_leases;
 
 pub use voter_leases::QUORUM_LEASE_LEVEL;

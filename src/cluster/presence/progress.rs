@@ -34,6 +34,7 @@ struct Reports {
     own: Option<Progress>,
     peers: BTreeMap<NodeId, Report>,
     excluded: BTreeSet<NodeId>,
+    has_address_lease: bool,
     /// The boots of this node that a voter has found to be duplicates.
     duplicates: BTreeSet<u64>,
 }
@@ -56,6 +57,15 @@ impl ProgressBoard {
     /// Sets the nodes that this leader treats as lost despite their heartbeats.
     pub(crate) fn set_excluded(&self, nodes: BTreeSet<NodeId>) {
         self.reports().excluded = nodes;
+    }
+
+    /// Sets whether the option `address-lease` is in effect, which needs frequent heartbeats.
+    pub(crate) fn set_address_lease(&self, is_set: bool) {
+        self.reports().has_address_lease = is_set;
+    }
+
+    pub(super) fn has_address_lease(&self) -> bool {
+        self.reports().has_address_lease
     }
 
     /// A starting daemon has not reached the leader yet.

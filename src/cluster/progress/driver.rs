@@ -18,7 +18,7 @@ use crate::clock::{Mono, effective_options, input_at, wall_s};
 use crate::coordinator;
 use crate::degradation::{self, Degradation};
 use crate::node;
-use crate::policy::facts;
+use crate::policy::{EffectiveOptions, facts};
 use crate::presence::{self, Progress};
 use crate::raft::{Level, Member, MemberRole, Raft, STALLED_DISK_MS};
 use crate::terms::{NodeId, Term};
@@ -118,7 +118,13 @@ impl Driver {
     }
 
     async fn report(&self) {
+        let mut options = EffectiveOptions::default();
         loop {
+            options.update(&self.raft.local().cib, &input_at(wall_s()));
+            let has_address_lease = options.value("address-lease").is_some();
+            self.presence
+                .progress()
+                .set_address_lease(has_address_lease);
             self.presence.progress().set_own(self.own_progress());
             sleep(STEP_INTERVAL).await;
         }

@@ -28,6 +28,7 @@ mod initial_state;
 mod instance;
 mod join;
 mod join_tokens;
+mod learner_pacing;
 mod level_upgrade;
 mod liveness;
 mod log;

@@ -27,6 +27,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::acks::{Acked, Acks};
 use super::candidacy::{Candidacy, VoteStatus};
 use super::codec::{self, Protobuf, RecordEncoding};
+use super::learner_pacing::{IDLE_INTERVAL_MS, PacedLearners};
 use super::log::Log;
 use super::two_node::Hello;
 use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote};
@@ -207,6 +208,7 @@ pub(crate) struct ConnectionFactory {
     transport: Arc<dyn Transport>,
     pub(super) acks: Acks,
     pub(super) candidacy: Candidacy,
+    pub(super) paced: PacedLearners,
     log: Log,
     timing: Timing,
 }
@@ -217,6 +219,7 @@ impl ConnectionFactory {
             transport,
             acks: Acks::default(),
             candidacy: Candidacy::default(),
+            paced: PacedLearners::default(),
             log,
             timing,
         }
@@ -258,6 +261,8 @@ pub(crate) struct PeerConnection {
     shared: ConnectionFactory,
     /// The latest entry that the follower has acknowledged.
     matched: Option<LogId>,
+    /// When its last successful request was sent, and the commit index in it.
+    informed: Option<(Mono, Option<LogId>)>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for ConnectionFactory {
@@ -268,6 +273,7 @@ impl RaftNetworkFactory<TypeConfig> for ConnectionFactory {
             to,
             shared: self.clone(),
             matched: None,
+            informed: None,
         }
     }
 }
@@ -380,6 +386,16 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         let last = rpc.entries.last().map(|entry| entry.log_id);
         let is_heartbeat = rpc.entries.is_empty();
         let (sent_at, mut keepalive_at) = (Mono::now(), self.next_keepalive_at());
+        let (pause, commit) = (self.shared.paced.pause(self.to), rpc.leader_commit);
+        let is_repeat = |(at, known)| known == commit && sent_at.since(at) < IDLE_INTERVAL_MS;
+        if pause.is_some()
+            && is_heartbeat
+            && prev_log_id == self.matched
+            && self.informed.is_some_and(is_repeat)
+        {
+            return Ok(AppendEntriesResponse::Success);
+        }
+        self.informed = None;
         let message = Message::Append(rpc);
         let reply = self.request(&message);
         let reply = self.with_keepalives((vote, &mut keepalive_at), || true, reply);
@@ -420,6 +436,10 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
                     let may_lead = || self.shared.disqualifying_stall_ms().is_none();
                     self.with_keepalives((vote, &mut keepalive_at), may_lead, durable)
                         .await?;
+                }
+                self.informed = response.is_success().then_some((sent_at, commit));
+                if let Some(pause) = pause.filter(|_| !is_heartbeat) {
+                    tokio::time::sleep(pause).await;
                 }
                 Ok(response)
             }

@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::election::{ElectionAction, ElectionInput, ElectionTimers};
 use super::handle::{Inner, TRANSFER_TIMEOUT_MS};
+use super::learner_pacing::{IDLE_INTERVAL_MS, paced_members};
 use super::membership;
 use super::network::{Message, Reply, send_request};
 use super::type_config::{Metrics, Request, term_of};
@@ -269,6 +270,9 @@ impl Inner {
         let joint = metrics.membership_config.membership().get_joint_config();
         self.acks
             .set_leading(is_leading.then(|| (self.me, joint.clone())));
+        if is_leading {
+            self.connections.paced.update(&self.state.borrow(), joint);
+        }
         let is_overdue = self.is_leader_overdue(&metrics);
         let (term, leader) = match self.reported_leader(metrics.current_term) {
             Some((term, leader)) => (term, Some(leader)),
@@ -319,7 +323,10 @@ impl Inner {
         let timing = self.config.timing;
         let last_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
         let voters = metrics.membership_config.membership().voter_ids().count() as u64;
-        Mono::now().since(last_contact) > timing.election_ms + (voters + 2) * timing.stagger_ms
+        let is_paced = paced_members(&self.state.borrow()).any(|id| id == self.me);
+        let skipped_ms = if is_paced { IDLE_INTERVAL_MS } else { 0 };
+        Mono::now().since(last_contact)
+            > skipped_ms + timing.election_ms + (voters + 2) * timing.stagger_ms
     }
 
     fn is_established_leader(&self, metrics: &Metrics) -> bool {

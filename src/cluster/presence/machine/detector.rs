@@ -350,7 +350,7 @@ impl Machine {
             .peers
             .get(&id)
             .and_then(|tracker| tracker.advertised.current());
-        self.loss_ms
+        (self.loss_ms + self.cluster_slowdown_ms())
             .max(advertised.map_or(0, |policy| policy.loss_ms))
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::terms::Disks;
 
+mod large_clusters;
 mod long_leases;
 mod slow_links;
 mod thresholds;

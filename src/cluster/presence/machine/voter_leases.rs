@@ -378,7 +378,8 @@ impl Machine {
         let limit_ms = match self.loss_ms {
             0 => self.timing.lease_ms,
             _ => {
-                let peers = self.quorum.peers.values();
+                let peers =
+                    (self.voters.iter().flatten()).filter_map(|id| self.quorum.peers.get(id));
                 let each = peers.map(|tracker| tracker.suspicion_timeout_ms(&self.timing));
                 each.fold(self.timing.suspect_ms, u64::max)
             }
@@ -419,7 +420,8 @@ impl Machine {
 
     /// Returns the lease length that this node requests.
     fn requested_lease_ms(&self) -> u64 {
-        let run_lease_ms = self.timing.run_lease_ms(self.loss_ms);
+        let run_lease_ms =
+            (self.timing).run_lease_ms(self.loss_ms + 2 * self.cluster_slowdown_ms());
         match self.quorum.has_fence_device {
             true => run_lease_ms.max(LeaseDurations::STANDARD.longest_ms),
             false if seeded(Bug::ShortRunLease) => self.timing.lease_ms,
@@ -742,7 +744,8 @@ impl Machine {
             true => renew_ms,
             false => renew_ms.min(LeaseDurations::STANDARD.refusal_ms / 3),
         };
-        self.next_heartbeat_at = now.plus(renew_ms);
+        let slowdown_ms = self.own_slowdown_ms(now, &voters);
+        self.next_heartbeat_at = now.plus(renew_ms + slowdown_ms);
         let heartbeat = QuorumHeartbeat {
             node: self.me,
             life: self.incarnation,
@@ -755,7 +758,7 @@ impl Machine {
                 pledge: self.expiry_policy,
                 drift_ms: self.timing.drift_ms,
                 stop_ms: self.timing.stop_deadline_ms,
-                suspect_ms: self.timing.suspect_ms,
+                suspect_ms: self.timing.suspect_ms + 2 * slowdown_ms,
                 loss_ms: self.advertised_loss_ms(),
                 startup: self.startup,
             },
