@@ -115,8 +115,11 @@ impl<'a> Conflicts<'a> {
         self.exempt_fencing_notifications(outstanding);
         for (cause, action) in outstanding.iter().enumerate() {
             self.reserve(action, cause);
-            // A connection stays while a command uses it.
-            if let Some(connection) = remote_node(action).map(|id| self.vertex(id)) {
+            // A connection stays while a command uses it, but only its monitor reports its loss.
+            if let Some(connection) = remote_node(action).map(|id| self.vertex(id))
+                && let Some(planned) = self.by_resource.get(&connection)
+                && planned.iter().any(|it| it.task != Verb::Monitor)
+            {
                 self.search(connection, Towards::Prerequisites, cause);
             }
         }

@@ -119,7 +119,7 @@ fn history_location(action: &Action) -> Option<NodeIdentity> {
     })
 }
 
-fn execution(action: &Action, key: &TransitionKey) -> Option<record::Execution> {
+pub(super) fn execution(action: &Action, key: &TransitionKey) -> Option<record::Execution> {
     let (op, node, rsc) = (action.op()?, action.node.as_ref()?, action.rsc.as_ref()?);
     let pair = |a: &str, b: &str| Some((action.meta(a)?.to_owned(), action.meta(b)?.to_owned()));
     // Without the digest, the policy would take the entry for a parameter change.

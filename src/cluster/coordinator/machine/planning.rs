@@ -8,7 +8,7 @@ use crate::policy::facts;
 use crate::xml::Element;
 
 /// Delay before replanning after a policy engine panic, so that another node can take over.
-const PLAN_RETRY_MS: u64 = 5_000;
+pub(super) const PLAN_RETRY_MS: u64 = 5_000;
 
 /// A plan that is being computed.
 #[derive(Debug)]
@@ -166,6 +166,8 @@ impl CoordinatorMachine {
         if is_beside_others
             && (!admitted().any(walk::has_effect) || self.only_repeats_unrecorded(admitted()))
         {
+            // Its input has been saved under that number.
+            self.next_transition += i64::from(!graph.is_empty());
             return self.repeats.record_outcome(false);
         }
         if self.only_repeats_shutdowns(

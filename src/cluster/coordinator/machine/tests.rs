@@ -11,6 +11,7 @@ use crate::xml::Element;
 
 mod authority;
 mod cold_start;
+mod concurrency;
 mod failures;
 mod foreign_operations;
 mod incarnations;
@@ -579,13 +580,10 @@ fn rejected_command_triggers_replan() {
         why: "vip_start_0: the node leaves".into(),
     };
     w.step(not_done(&start));
-    assert_eq!(
-        w.plan_requests.len(),
-        plans_before,
-        "the other command is still in flight"
-    );
+    w.plan(vec![run(1, "start", 1, &[])]);
+    assert_eq!(w.commands.len(), 2, "the other command is still in flight");
     w.result(&other, 0);
-    assert_eq!(w.plan_requests.len(), plans_before + 1, "{:?}", w.messages);
+    assert_eq!(w.plan_requests.len(), plans_before + 2, "{:?}", w.messages);
     w.plan(vec![]);
     w.step(not_done(&other));
     assert!(
@@ -717,13 +715,10 @@ fn missed_changes_query_in_flight_commands_without_abandoning_them() {
     w.step(Event::Missed);
     let op = OpKey::new("vip", "start", 0);
     assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Account(op))]);
-    assert_eq!(
-        w.plan_requests.len(),
-        plans_before,
-        "the command is still in flight"
-    );
+    w.plan(vec![run(1, "start", 1, &[])]);
+    assert_eq!(w.commands.len(), 1, "the command is still in flight");
     w.result(&start, 0);
-    assert_eq!(w.plan_requests.len(), plans_before + 1, "{:?}", w.messages);
+    assert_eq!(w.plan_requests.len(), plans_before + 2, "{:?}", w.messages);
 }
 
 #[test]
@@ -783,6 +778,7 @@ fn configuration_change_aborts_pending_actions() {
         .with("provider", "systole")
         .with("type", "Dummy");
     w.write(&Command::create("resources", primitive));
+    w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 2, &[1])]);
     let stop = Arc::clone(&w.commands[0]);
     let plans_before = w.plan_requests.len();
     w.result(&stop, 0);

@@ -67,13 +67,11 @@ fn dependent_waits_for_stop_of_previous_coordinator() {
         ["other"],
         "web waits although the plan leaves vip running"
     );
-    let (other, plans_before) = (Arc::clone(&w.commands[2]), w.plan_requests.len());
+    let other = Arc::clone(&w.commands[2]);
     w.result(&other, 0);
-    assert_eq!(
-        w.plan_requests.len(),
-        plans_before,
-        "the transition waits for the stop"
-    );
+    w.plan(vec![start(1, "web")]);
+    assert_eq!(w.commanded_resources_from(2), ["other"]);
+    let plans_before = w.plan_requests.len();
     w.result(&stop, 0);
     assert_eq!(
         w.plan_requests.len(),
@@ -98,6 +96,8 @@ fn pending_foreign_start() -> (World, Arc<ActionCommand>) {
     );
     let other = Arc::clone(&w.commands[1]);
     w.result(&other, 0);
+    w.plan(vec![start(1, "web")]);
+    assert_eq!(w.commanded_resources_from(1), ["other"]);
     (w, vip_start)
 }
 
@@ -171,6 +171,7 @@ fn stop_on_remote_node_is_awaited_only_while_connected() {
         w.write(&Command::modify("status", state));
     };
     connected(&mut w, "1700000000");
+    w.plan(vec![]); // requested before the connection
     w.plan(vec![start(1, "web"), start(2, "other")]);
     assert_eq!(w.commanded_resources_from(1), ["other"]);
     connected(&mut w, "0");
@@ -247,6 +248,7 @@ fn undelivered_abandoned_stop_blocks_nothing() {
         key: stop.key.clone(),
         why: "unknown operation".into(),
     });
+    w.plan(vec![start(1, "web")]);
     assert_eq!(w.commanded_resources_from(2), ["other", "web"]);
 }
 
@@ -304,7 +306,9 @@ fn dependent_waits_for_a_stop_on_a_suspected_node() {
 #[test]
 fn command_waits_until_a_new_leader_has_heard_its_node() {
     let mut w = new_leader_without_h3();
-    w.plan(vec![run(1, "monitor", 3, &[])]);
+    let mut other = start(1, "other");
+    other.action.node = run(1, "start", 3, &[]).action.node;
+    w.plan(vec![other]);
     assert!(w.commands.is_empty() && w.machine.status().busy);
     let alive = PeerLiveness::Alive { incarnation: 30 };
     w.step(Event::Peer(NodeId(3), alive));

@@ -9,6 +9,8 @@ fn fencing_does_not_apply_to_later_incarnation() {
         NodeId(2),
         PeerLiveness::Alive { incarnation: 21 },
     ));
+    w.plan(vec![run(1, "start", 2, &[])]);
+    assert!(w.commands.is_empty(), "the device may still act");
     let plans_before = w.plan_requests.len();
     w.step(Event::Fenced {
         key,

@@ -372,6 +372,7 @@ fn is_covered_after(delegate: &str, boot: u64, between: fn(&mut World)) -> bool 
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
     w.restart(2, 22, boot, false);
+    w.plan(vec![]);
     let result = Ok(delegate.into());
     w.step(Event::Fenced { key, result });
     assert_eq!(w.state("2", "join").as_deref(), Some("member"));
@@ -507,7 +508,7 @@ fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
             }
         }
         assert_eq!(w.machine.status().plan_failure.as_deref(), Some("injected"));
-        w.now = w.now.plus(PLAN_RETRY_MS);
+        w.now = w.now.plus(planning::PLAN_RETRY_MS);
         w.step(Event::Tick);
     }
     assert!(handed_over);
