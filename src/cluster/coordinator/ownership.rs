@@ -178,6 +178,11 @@ impl<'a> OwnershipEntry<'a> {
         )
     }
 
+    /// Whether the entry names a short lease. This is cheaper than reading its commitment.
+    pub(crate) fn has_short_lease(self) -> bool {
+        !self.attribute("short-lease-ms").is_empty()
+    }
+
     /// Returns the commitment if it has yet to be fulfilled and the cluster can rely on it.
     pub fn pending_commitment(self) -> Option<ExpiryCommitment> {
         self.commitment().filter(|it| match it.on_loss {

@@ -189,7 +189,9 @@ impl StopRules {
                 end += rule.own_budget_ms(*is_contained);
                 commitments.insert(id.clone(), self.commitment(rule, end, addresses));
             }
-            done_by.insert(id, end);
+            if end > 0 {
+                done_by.insert(id, end);
+            }
         }
         commitments
     }

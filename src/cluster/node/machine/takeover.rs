@@ -24,6 +24,9 @@ use crate::{executor, fencer};
 /// The loss timeout if `node-loss-timeout` is unset and the timing profile is not `fast`.
 const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
 
+/// The longest time for which changes of the ownership record are batched.
+const MAX_REPLAN_PAUSE_MS: usize = 900;
+
 /// The id of stop plan writes. It cannot clash with the coordinator's ids, which start at 1.
 pub(super) const STOP_PLAN_WRITE_ID: WriteId = WriteId(0);
 
@@ -57,6 +60,8 @@ pub(super) struct TakeoverState {
     rules_inputs: Option<(NodeProtection, Option<String>)>,
     /// Whether the stop plan and the ownership record need to be re-evaluated.
     is_stale: bool,
+    /// The earliest time of that evaluation.
+    replan_at: Mono,
     /// Nodes with addresses under the short lease, as last sent to the lease module.
     short_leases: BTreeMap<NodeId, ShortLease>,
     /// Whether the guard's address gate works.
@@ -91,7 +96,8 @@ fn short_leases(cib: &Cib, timing: &Timing) -> BTreeMap<NodeId, ShortLease> {
         Some((NodeId(owner.node_id().parse().ok()?), lease))
     };
     let mut leases = BTreeMap::new();
-    for (node, lease) in ownership::owners(cib).filter_map(read) {
+    let holders = ownership::owners(cib).filter(|it| it.has_short_lease());
+    for (node, lease) in holders.filter_map(read) {
         let combined: &mut ShortLease = leases.entry(node).or_insert(lease);
         combined.ms = combined.ms.min(lease.ms);
         combined.ended_after_ms = combined.ended_after_ms.max(lease.ended_after_ms);
@@ -305,14 +311,24 @@ impl Machine {
             takeover.planner.has_caught_up = true;
             takeover.is_stale = true;
         }
-        if is_leased && std::mem::take(&mut takeover.is_stale) {
+        if is_leased && takeover.is_stale {
             let holders = short_leases(&self.cib, &self.settings.timing);
             if takeover.short_leases != holders {
                 takeover.short_leases.clone_from(&holders);
                 effects.push(Effect::Presence(presence::Event::ShortLeases(holders)));
             }
-            self.update_stop_plan(now, effects);
-            self.allow_reload(effects);
+            if now.mono >= takeover.replan_at {
+                // An evaluation visits every resource, so more of them make it rarer.
+                let pause_ms = takeover
+                    .planner
+                    .plan
+                    .len()
+                    .saturating_sub(100)
+                    .min(MAX_REPLAN_PAUSE_MS);
+                (takeover.is_stale, takeover.replan_at) = (false, now.mono.plus(pause_ms as u64));
+                self.update_stop_plan(now, effects);
+                self.allow_reload(effects);
+            }
         }
         self.update_lifecycle(now, effects);
         self.check_short_lease(now, effects);
