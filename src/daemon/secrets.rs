@@ -28,6 +28,10 @@ const CHECKS_PER_SYNC: u32 = 10;
 /// sync, since the secret may be needed soon.
 const MAX_URGENT_SYNCS: u32 = 30;
 
+/// With more peers than this, a routine sync asks only [`SAMPLED_PEERS`] of them, in turn.
+const MAX_ROUTINE_PEERS: usize = 10;
+const SAMPLED_PEERS: usize = 2;
+
 /// Handles a secrets request from another member or from this one.
 pub(super) async fn handle_request(dir: PathBuf, request: SecretRequest) -> PeerResponse {
     // Writes block on fsync.
@@ -149,6 +153,7 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
     // The number of checks since the last change, and the number of consecutive syncs that left a
     // secret missing.
     let (mut checks, mut incomplete_syncs) = (0, 0);
+    let mut syncs = 0;
     loop {
         let state = raft.local();
         // A witness gets no secrets, but its role may change.
@@ -167,7 +172,7 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
             referenced.extend(TokenRegistry::names(state.next_id.0));
             (last_version, checks, incomplete_syncs) = (version, 0, 0);
         }
-        let others: Vec<NodeId> = state
+        let mut others: Vec<NodeId> = state
             .members
             .values()
             .filter(|it| it.id != me && it.role.runs_resources())
@@ -176,6 +181,14 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
         let is_urgent = (1..=MAX_URGENT_SYNCS).contains(&incomplete_syncs);
         let due = checks % CHECKS_PER_SYNC == 0 || is_urgent;
         if due && !referenced.is_empty() && !others.is_empty() {
+            // An agent may be about to need a resource's secret.
+            let is_needed = is_urgent || checks == 0 && referenced.iter().any(|it| it.0 != OWNER);
+            if others.len() > MAX_ROUTINE_PEERS && syncs > 0 && !is_needed {
+                let first = (me.0 as usize + syncs * SAMPLED_PEERS) % others.len();
+                others.rotate_left(first);
+                others.truncate(SAMPLED_PEERS);
+            }
+            syncs += 1;
             let missing = fetch_from_peers(&peers, &others, &dir, referenced.clone()).await;
             incomplete_syncs = if missing { incomplete_syncs + 1 } else { 0 };
         }

@@ -2,6 +2,7 @@
 //! continuously, so that its state is known before a request depends on it.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -35,6 +36,9 @@ const UNACKED_TIMEOUT: Duration = Duration::from_millis(2500);
 const HEALTHY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Probe interval of a path that is down or suspect.
 const UNHEALTHY_PROBE_INTERVAL: Duration = Duration::from_millis(250);
+/// In a large cluster, the interval of a healthy path is this much per member, so that a node sends
+/// the same number of probes at any size.
+const PROBE_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(250);
 /// Time without a response after which a caller probes the path.
 const FIRST_PROBE_DELAY: Duration = Duration::from_millis(50);
 /// Interval of further probes while the response is outstanding.
@@ -88,7 +92,12 @@ struct PathMonitor {
 
 impl Path {
     /// Opens a path. It is probed for as long as a reference to it exists.
-    pub(super) fn open(node: NodeId, address: SocketAddr, tls_params: PeerTlsParams) -> Arc<Self> {
+    pub(super) fn open(
+        node: NodeId,
+        address: SocketAddr,
+        tls_params: PeerTlsParams,
+        members: Arc<AtomicUsize>,
+    ) -> Arc<Self> {
         let monitor = Arc::new(PathMonitor {
             node,
             address,
@@ -108,7 +117,7 @@ impl Path {
                 .max_encoding_message_size(MAX_MESSAGE_BYTES),
             monitor,
         });
-        tokio::spawn(probe_periodically(Arc::downgrade(&path)));
+        tokio::spawn(probe_periodically(Arc::downgrade(&path), members));
         path
     }
 
@@ -200,7 +209,7 @@ impl Path {
 }
 
 /// Probes a path periodically.
-async fn probe_periodically(path: Weak<Path>) {
+async fn probe_periodically(path: Weak<Path>, members: Arc<AtomicUsize>) {
     loop {
         let pause = {
             let Some(path) = path.upgrade() else { return };
@@ -216,9 +225,11 @@ async fn probe_periodically(path: Weak<Path>) {
             if in_time.is_err() {
                 ping.await;
             }
-            match path.condition() {
-                PathCondition::Up => HEALTHY_PROBE_INTERVAL,
-                _ => UNHEALTHY_PROBE_INTERVAL,
+            let members = members.load(Ordering::Relaxed);
+            match (path.condition(), members >= link::LARGE_CLUSTER_MEMBERS) {
+                (PathCondition::Up, true) => PROBE_INTERVAL_PER_MEMBER * members as u32,
+                (PathCondition::Up, false) | (_, true) => HEALTHY_PROBE_INTERVAL,
+                (_, false) => UNHEALTHY_PROBE_INTERVAL,
             }
         };
         sleep(pause).await;
@@ -322,6 +333,7 @@ fn lazy_channel(
         Some(_) => CONNECT_TIMEOUT,
         None => LATE_REPLY_TIMEOUT,
     };
+    let is_probed = monitor.is_some();
     let pending: Arc<Mutex<Option<ConnectAttempt>>> = Arc::default();
     let connector = tower::service_fn(move |_: Uri| {
         let (monitor, pending) = (monitor.clone(), Arc::clone(&pending));
@@ -365,7 +377,7 @@ fn lazy_channel(
     Endpoint::from_static("http://node")
         .http2_keep_alive_interval(UNACKED_TIMEOUT)
         .keep_alive_timeout(loss_timeout.max(LATE_REPLY_TIMEOUT))
-        .keep_alive_while_idle(true)
+        .keep_alive_while_idle(!is_probed)
         .initial_connection_window_size(HTTP2_WINDOW_BYTES)
         .initial_stream_window_size(HTTP2_WINDOW_BYTES)
         .connect_with_connector_lazy(connector)

@@ -10,6 +10,7 @@ mod leader_placement;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -34,6 +35,8 @@ pub struct Peers {
 
 struct Inner {
     keys: Keyring,
+    /// The size of the cluster.
+    members: Arc<AtomicUsize>,
     by_node: Mutex<BTreeMap<NodeId, PeerPaths>>,
 }
 
@@ -52,7 +55,11 @@ impl Peers {
     pub fn new(keys: Keyring) -> Self {
         let by_node = Mutex::default();
         Self {
-            inner: Arc::new(Inner { keys, by_node }),
+            inner: Arc::new(Inner {
+                keys,
+                members: Arc::default(),
+                by_node,
+            }),
         }
     }
 
@@ -66,7 +73,14 @@ impl Peers {
             let old = peer.paths[..current_len].to_vec();
             let new = old.iter();
             peer.paths = new
-                .map(|path| Path::open(*id, path.address, tls_params.clone()))
+                .map(|path| {
+                    Path::open(
+                        *id,
+                        path.address,
+                        tls_params.clone(),
+                        Arc::clone(&self.inner.members),
+                    )
+                })
                 .collect();
             peer.former = old.len();
             peer.paths.extend(old);
@@ -199,7 +213,12 @@ impl Peers {
             let existing = old.iter().position(|path| path.address == *address);
             paths.push(match existing {
                 Some(at) => old.remove(at),
-                None => Path::open(to, *address, tls_params.clone()),
+                None => Path::open(
+                    to,
+                    *address,
+                    tls_params.clone(),
+                    Arc::clone(&self.inner.members),
+                ),
             });
         }
         // Drop old paths that are down.
@@ -304,6 +323,7 @@ impl Transport for Peers {
     }
 
     fn members(&self, members: &BTreeMap<NodeId, Member>) {
+        self.inner.members.store(members.len(), Ordering::Relaxed);
         self.set_addresses(members.values().map(|m| (m.id, m.addresses.clone())));
         let mut by_node = self.inner.by_node.lock().expect("no panic while held");
         by_node.retain(|id, _| members.contains_key(id));
