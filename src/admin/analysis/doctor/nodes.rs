@@ -90,7 +90,7 @@ fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
         .filter(|member| member.role.votes())
         .count();
     let all = cluster.members.len();
-    let command = "systole token --role witness      (then run systole join with the token on a small third machine)";
+    let mut command = "systole token --role witness      (then run systole join with the token on a small third machine)";
     let (severity, what, why) = match voters {
         1 if all > 1 => (
             Severity::Danger,
@@ -103,6 +103,14 @@ fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
             "If either voter is lost, the majority is lost. The survivor continues only after \
              fencing its peer.",
         ),
+        n @ 10.. => {
+            command = "crm cluster role NODE learner      (until five or seven voters are left)";
+            (
+                Severity::Note,
+                format!("the cluster has {n} voters"),
+                "Every member sends heartbeats to every voter, which can overload a large cluster.",
+            )
+        }
         n if n > 2 && n % 2 == 0 => (
             Severity::Note,
             format!("the cluster has an even number of voters ({n})"),
