@@ -30,7 +30,12 @@ impl World {
         let is_calm = checks.burst.is_undisturbed() && !checks.burst.has_used_maintenance;
         let violated = in_group.chain(others).find(|(first, then, is_local)| {
             let nodes = |rsc| checks.active_nodes(rsc);
+            let is_starting = |m: &usize| {
+                let mut runs = self.nodes[*m].daemon.runs.values();
+                runs.any(|(id, task)| id.as_str() == *first && task == "start")
+            };
             match is_start {
+                true if is_calm && *then == rsc && nodes(first).iter().any(is_starting) => true,
                 true if *is_local => *then == rsc && !nodes(first).contains(&n),
                 true => *then == rsc && is_calm && nodes(first).is_empty(),
                 false => *first == rsc && is_calm && !nodes(then).is_empty(),

@@ -17,6 +17,7 @@ mod faults;
 mod fencing;
 mod generate;
 mod guard;
+mod isolation;
 mod log_checks;
 mod network;
 mod node;

@@ -542,6 +542,7 @@ impl World {
         self.transmit_streams();
         if self.now.is_multiple_of(CHECK_INTERVAL_MS) {
             self.check_stop_deadlines();
+            self.check_needless_waits();
             self.track_disturbances();
             self.check_election();
             self.check_growth();

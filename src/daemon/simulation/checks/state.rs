@@ -31,6 +31,9 @@ pub(in crate::simulation) struct Checks {
     pub(in crate::simulation) agents_slow: bool,
     /// The time at which a node was permanently lost, and its resources that are not yet recovered.
     pub(super) recovering: (u64, BTreeSet<String>),
+    /// The actions that the leader could have sent, each since when.
+    pub(in crate::simulation) waiting: BTreeMap<String, u64>,
+    pub(in crate::simulation) waits_checked_at: u64,
     /// When each resource was last started on a node.
     pub(in crate::simulation) started: BTreeMap<(usize, String), u64>,
     /// Maps a node and call ID to the command that was executed. `call_ids` is the reverse mapping.
