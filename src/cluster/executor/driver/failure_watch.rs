@@ -36,6 +36,8 @@ impl KernelObject {
     fn of(call: &Invocation) -> Option<Self> {
         let address = |name| call.param(name)?.trim().parse().ok().map(Self::Address);
         match call.agent.kind.as_str() {
+            // Its link monitor reports the failure, which must not count twice.
+            "IPaddr2" if crate::terms::text::is_true(call.param("watch")) => None,
             "IPaddr" | "IPaddr2" => address("ip"),
             "IPv6addr" => address("ipv6addr"),
             "Filesystem" => Some(Self::Mount(call.param("directory")?.into())),
