@@ -105,3 +105,31 @@ pub async fn watch_mounts(changed: impl Fn(PathBuf)) -> io::Result<()> {
         table.ready(Interest::PRIORITY).await?.clear_ready();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn exit_of_a_main_process_is_reported_and_workers_are_not_watched() {
+        let dir = tempfile::tempdir().unwrap();
+        let child =
+            crate::process::detach_silent(Path::new("/bin/sleep"), &["600".as_ref()]).unwrap();
+        let watch = |pids: String| {
+            fs::write(dir.path().join("cgroup.procs"), pids).unwrap();
+            MainProcesses::watch(&ControlGroup::at(dir.path().into())).unwrap()
+        };
+        assert_eq!(watch(format!("{}\n{child}", std::process::id())).0.len(), 1);
+        let mut exit = std::pin::pin!(watch(child.to_string()).exit());
+        assert!(
+            tokio::time::timeout(Duration::from_millis(300), &mut exit)
+                .await
+                .is_err()
+        );
+        let pid = Pid::from_raw(child.cast_signed()).unwrap();
+        rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
+        tokio::time::timeout(Duration::from_secs(60), exit)
+            .await
+            .unwrap();
+    }
+}

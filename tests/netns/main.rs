@@ -34,6 +34,7 @@ mod cluster;
 mod connections;
 mod disks;
 mod drain;
+mod failure_handling;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
 mod gate;
@@ -90,6 +91,7 @@ fn scenarios() -> Vec<Scenario> {
         cluster::SCENARIOS,
         takeover::SCENARIOS,
         lifecycle::SCENARIOS,
+        failure_handling::SCENARIOS,
         disks::SCENARIOS,
         sbd::SCENARIOS,
         two_nodes::SCENARIOS,

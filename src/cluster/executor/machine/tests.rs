@@ -8,6 +8,7 @@ mod coordinators;
 mod inherited;
 mod interrupted;
 mod known_results;
+mod monitors;
 mod random;
 mod suspension;
 mod teardown;

@@ -280,7 +280,7 @@ fn invocation(unit: &str, task: &str) -> Invocation {
 
 struct Fixture {
     _bus: Bus,
-    _server: zbus::Connection,
+    server: zbus::Connection,
     world: World,
     agent_env: AgentEnvironment,
     dir: tempfile::TempDir,
@@ -320,7 +320,7 @@ impl Fixture {
         };
         Some(Self {
             _bus: bus,
-            _server: server,
+            server,
             world,
             agent_env,
             dir,
@@ -595,4 +595,28 @@ fn names_and_metadata() {
     let metadata = metadata.expect("well-formed");
     assert!(metadata.parameters.is_empty());
     assert_eq!(metadata.actions.len(), 5);
+}
+
+#[tokio::test]
+async fn end_of_a_unit_is_signalled_but_not_its_restart() {
+    let Some(it) = Fixture::new().await else {
+        return;
+    };
+    let changes = UnitChanges::new(Arc::new(it.agent_env.clone()));
+    let mut ended = std::pin::pin!(changes.ended("web.service"));
+    it.world.add_job("web.service");
+    assert!(
+        tokio::time::timeout(Duration::from_secs(1), &mut ended)
+            .await
+            .is_err()
+    );
+    it.world.jobs.lock().unwrap().clear();
+    let (path, interface) = (path_of("web.service"), "org.freedesktop.DBus.Properties");
+    it.server
+        .emit_signal(None::<&str>, path, interface, "PropertiesChanged", &())
+        .await
+        .unwrap();
+    tokio::time::timeout(Duration::from_secs(60), ended)
+        .await
+        .unwrap();
 }
