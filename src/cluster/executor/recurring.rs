@@ -115,13 +115,13 @@ impl RecurringOp {
         });
         let result = (outcome.status, outcome.rc);
         let is_changed = self.last_reported != Some(result);
-        if self
-            .last_reported
-            .is_none_or(|reported| reported.1 != result.1)
-            || self.changed_s.is_none()
-        {
-            self.changed_s = Some(wall_s);
-        }
+        self.changed_s = Some(match self.last_reported.zip(self.changed_s) {
+            Some((reported, at)) if reported.1 == result.1 => at,
+            // The policy orders the results of one call by this time alone. A failure in the same
+            // second, or after the clock was set back, would lose against the earlier success.
+            Some((_, at)) => wall_s.max(at + 1),
+            None => wall_s,
+        });
         self.last_reported = Some(result);
         is_changed
     }

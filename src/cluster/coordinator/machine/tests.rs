@@ -288,7 +288,7 @@ fn run(id: u32, task: &str, node: u32, inputs: &[u32]) -> Synapse {
     synapse(id, ActionKind::Resource, task, node, inputs)
 }
 
-// rules/cluster §10.2
+// rules/cluster §9.4, §10.2
 #[test]
 fn executes_graph_in_order_then_replans() {
     let mut w = World::new(&[]);

@@ -55,3 +55,12 @@ fn event_shortens_neither_tolerance_nor_start_delay() {
         assert_eq!(harness.step_at(1, Event::Look("r".into())), "", "{params}");
     }
 }
+
+#[test]
+fn failure_is_dated_after_a_success_of_the_same_second() {
+    let mut harness = Harness::new();
+    harness.execute(0, "r_monitor_60000", "");
+    assert!(harness.finish_run(0, 1, 0).ends_with("@1000"));
+    harness.step_at(1, Event::Look("r".into()));
+    assert!(harness.finish_run(2, 2, 7).ends_with("@1001"));
+}
