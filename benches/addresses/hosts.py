@@ -14,6 +14,8 @@ for d in /run /var/lib /etc/systole; do [ ! -d $d ] || mount -t tmpfs -o mode=75
 mkdir -p /run/resource-agents /var/lib/systole $1; mount --bind $1 /var/lib/systole
 ip link set lo up; echo ready; exec > /dev/null
 while :; do sleep 3600 & wait $! || :; done"""
+# The guard runs under the name of the binary's file, which may be any.
+DAEMONS = "^[^ ]* (daemon|guard)( |$)"
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C"}
 
 
@@ -87,12 +89,13 @@ class Host:
         command = ["pgrep", "--ns", str(self.pid), "--nslist", "pid", "-f", pattern]
         return [int(pid) for pid in subprocess.run(command, capture_output=True, check=False).stdout.split()]
 
-    def usage(self, pattern: str) -> tuple[float, float]:
-        """Returns the CPU seconds and the MiB (PSS) of the matching processes."""
+    def usage(self, pattern: str, children: bool = False) -> tuple[float, float]:
+        """Returns the CPU seconds of the matching processes, or of their ended children, and their MiB (PSS)."""
+        fields = slice(15, 17) if children else slice(13, 15)
         ticks = kib = 0
         for pid in self.processes(pattern):
             try:
-                ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15]))
+                ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[fields]))
                 kib += sum(map(int, re.findall(r"\nPss: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())))
             except OSError:
                 pass  # it has exited
@@ -103,17 +106,24 @@ def create_hosts(count: int, directory: Path) -> list[Host]:
     """Creates the two networks and boots the hosts."""
     ip("link set lo up\nlink add br0 up type bridge\nlink add br1 up address 02:00:00:00:01:fe type bridge")
     ip("address add 10.71.0.254/16 dev br1")
-    return [Host(number, directory) for number in range(1, count + 1)]
+    hosts = [Host(number, directory) for number in range(1, count + 1)]
+    # All namespaces share one limit on learnt neighbours, which 32 hosts reach.
+    entries = (f"neigh add 10.70.0.{it.number} lladdr 02:00:00:00:00:{it.number:02x} dev eth0\n" for it in hosts)
+    (directory / "neighbours").write_text("".join(entries))
+    for host in hosts if count > 16 else []:
+        host.run("ip -b neighbours")
+    return hosts
 
 
 def form_cluster(hosts: list[Host], options: str = "") -> None:
-    """Makes a cluster of the hosts. `options` are passed to each daemon."""
+    """Makes a cluster of the hosts, of which five vote. `options` are passed to each daemon."""
     for host in hosts:
         identity = f"--name {host.name} --address 10.70.0.{host.number}"
         if host is hosts[0]:
             host.run(f"systole init {identity}")
         else:
-            host.run(f"systole join {identity} {hosts[0].run('systole token').split()[-1]}")
+            token = hosts[0].run(f"systole token --role {'voter' if host.number <= 5 else 'learner'}")
+            host.run(f"systole join {identity} {token.split()[-1]}")
         host.start(f"systole daemon {options}")
         await_online(hosts[0], host)
     time.sleep(11)  # a younger daemon waits out the leases that it may have granted before

@@ -21,10 +21,9 @@ from argparse import Namespace
 from pathlib import Path
 
 from client import Client
-from hosts import Host, await_online, configure, create_hosts, form_cluster, ip, wait
+from hosts import DAEMONS, Host, await_online, configure, create_hosts, form_cluster, ip, wait
+from recovery import busy, churn, notice
 
-# The guard runs under the name of the binary's file, which may be any.
-DAEMONS = "^[^ ]* (daemon|guard)( |$)"
 EVERYTHING = f"^[^ ]*(systole|keepalived) |{DAEMONS}"
 # Takes 3 s to confirm, and never reports a node as off beforehand.
 FENCE_HOOK = '#!/bin/sh\ncase "$*" in *off*|*reboot*) echo "$*" >> "$0.calls"; sleep 3 ;; esac\n'
@@ -181,6 +180,7 @@ def servers(args: Namespace, hosts: list[Host]) -> str:
 def starts(args: Namespace, hosts: list[Host]) -> str:
     """CPU time of daemons and guards to start --count ocf:heartbeat:Dummy resources."""
     prepare(args, hosts)
+    agents_before = sum(it.usage(DAEMONS, children=True)[0] for it in hosts)
     began, before = time.monotonic(), sum(it.usage(DAEMONS)[0] for it in hosts)
     lines = (f"primitive d{n} ocf:heartbeat:Dummy op monitor interval=600s" for n in range(args.count))
     configure(hosts[0], "\n".join(lines))
@@ -188,7 +188,37 @@ def starts(args: Namespace, hosts: list[Host]) -> str:
     wait("the starts", lambda: sum(len(list(it.glob("Dummy-*"))) for it in states) == args.count, 600, 0.5)
     hosts[0].run("systole crm_resource --wait")
     used = sum(it.usage(DAEMONS)[0] for it in hosts) - before
-    return f"started in {time.monotonic() - began:.1f} s with {used:.1f} CPU seconds"
+    took = time.monotonic() - began
+    agents = sum(it.usage(DAEMONS, children=True)[0] for it in hosts) - agents_before
+    return f"started in {took:.1f} s with {used:.1f} CPU seconds in the daemons and {agents:.1f} in the agents"
+
+
+def scale(args: Namespace, hosts: list[Host]) -> str:
+    """Stability and cost of --nodes with --count resources for --seconds, then the loss of an address's node."""
+    began = time.monotonic()
+    prepare(args, hosts)
+    print(f"formed in {time.monotonic() - began:.0f} s", flush=True)
+    text = "rsc_defaults resource-stickiness=1\nproperty enable-startup-probes=false\n"
+    text += "".join(f"primitive d{n} ocf:systole:Dummy op monitor interval=60s\n" for n in range(args.count - 1))
+    text += f"primitive vip ocf:systole:IPaddr2 params ip={address(0)} op monitor interval=10s\n"
+    configure(hosts[0], f"{text}location home vip 100: {hosts[-1].name}")
+    hosts[0].run("systole crm_resource --wait")
+    print(f"running after {time.monotonic() - began:.0f} s", flush=True)
+    time.sleep(10)
+
+    def events() -> int:
+        logs = (it.read_text() for it in hosts[0].directory.glob("*.log"))
+        return sum(len(re.findall("heartbeat timed out|became DC|is lost", it)) for it in logs)
+
+    earlier, before, began = events(), sum(it.usage(DAEMONS)[0] for it in hosts), time.monotonic()
+    time.sleep(args.seconds)
+    cpu, mib = map(sum, zip(*(it.usage(DAEMONS) for it in hosts), strict=True))
+    share = 100 * (cpu - before) / (time.monotonic() - began) / len(hosts)
+    text = f"{share:.1f} % and {mib / len(hosts):.1f} MiB per host, {events() - earlier} suspicions or elections"
+    print(text, flush=True)
+    args.count = 1
+    outage, _, has_overlap = fail_over(args, Client(address(0)), hosts[-1])
+    return f"outage {1000 * outage:.0f} ms, two hosts answered: {has_overlap}"
 
 
 def hold(args: Namespace, hosts: list[Host]) -> str:
@@ -214,13 +244,14 @@ def hold(args: Namespace, hosts: list[Host]) -> str:
 
 def main() -> int:
     """Measures each program in a network namespace of its own."""
-    scenarios = {it.__name__: it for it in (failover, servers, starts, hold)}
+    scenarios = {it.__name__: it for it in (failover, servers, starts, hold, scale, busy, notice, churn)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("scenario", choices=scenarios, help=" ".join(f"{k}: {v.__doc__}" for k, v in scenarios.items()))
     parser.add_argument("programs", nargs="+", metavar="PROGRAM")
     parser.add_argument("--fault", choices=["power", "cut", "carrier", "freeze", "kill"], default="power")
     parser.add_argument("--victim", choices=["leader", "follower"], help="fail this role, with one plain IPaddr2")
     parser.add_argument("--device", action="store_true", help="use a 3 s fence device and requires=quorum")
+    parser.add_argument("--during", choices=["start", "stop", "promote", "monitor"], help="the unrelated action")
     parser.add_argument("--profile", help="timing profile")
     parser.add_argument("--lease", type=int, default=250, help="address-lease in ms; 0 sets none")
     parser.add_argument("--busy", type=int, default=0, help="busy processes per core")
