@@ -21,7 +21,16 @@ from argparse import Namespace
 from pathlib import Path
 
 from client import Client
-from hosts import DAEMONS, Host, await_online, configure, create_hosts, form_cluster, ip, wait
+from hosts import (
+    DAEMONS,
+    Host,
+    await_online,
+    configure,
+    create_hosts,
+    form_cluster,
+    ip,
+    wait,
+)
 from recovery import busy, churn, notice
 
 EVERYTHING = f"^[^ ]*(systole|keepalived) |{DAEMONS}"
