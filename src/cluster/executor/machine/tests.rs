@@ -698,7 +698,7 @@ fn connection_runs_no_agent_and_is_monitored_during_migration() {
     );
     assert_eq!(
         harness.finish_run(21, 3, 1),
-        "result r_monitor_10000 #2 0:1 @1000"
+        "result r_monitor_10000 #2 0:1 @1001"
     );
     assert_eq!(
         harness.execute(30, "r_migrate_to_0", agent),

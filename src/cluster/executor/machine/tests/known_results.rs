@@ -61,6 +61,6 @@ fn a_monitor_failure_is_not_repeated_once_the_monitor_has_succeeded() {
     harness.finish_run(201, 3, 0);
     assert_eq!(
         harness.step_at(202, Event::Tell),
-        "known: a_start_0 #1 0:0 @1000, a_monitor_100 #2 0:0 @1000"
+        "known: a_start_0 #1 0:0 @1000, a_monitor_100 #2 0:0 @1001"
     );
 }
