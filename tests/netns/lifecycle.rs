@@ -1,6 +1,7 @@
 //! Shutdowns that end quorum, fencing by an operator, and a cold start with a slow node.
 
 use std::cell::Cell;
+use std::os::unix::fs::PermissionsExt;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,9 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "lifecycle::peer_that_an_operator_fences_is_fenced_once",
         || on_two(false, leader_is_fenced_once),
     ),
+    ("lifecycle::peer_with_a_failed_stop_is_fenced_once", || {
+        on_two(false, peer_with_a_failed_stop_is_fenced_once)
+    }),
     (
         "lifecycle::node_that_boots_slowly_is_not_fenced",
         node_that_boots_slowly_is_not_fenced,
@@ -109,6 +113,31 @@ fn leader_is_fenced_once(stage: &Stage<'_>) {
     stage.taken_over(fault_us, &leader);
     stage.never_twice();
     sleep(Duration::from_secs(7));
+    assert_eq!(count_in_logs(stage, "fencing operation started"), 1);
+}
+
+fn peer_with_a_failed_stop_is_fenced_once(stage: &Stage<'_>) {
+    stage.cluster.await_level(30_000).unwrap();
+    let leader = stage.leader();
+    let peer = stage
+        .lab
+        .names()
+        .into_iter()
+        .find(|it| *it != leader)
+        .unwrap();
+    if stage.active() != peer {
+        stage.settle_on(&peer);
+    }
+    let agent = stage.lab.disk(&peer).join("agents/ocf/systole/stuck");
+    std::fs::write(&agent, "#!/bin/sh\n[ $1 != monitor ] || exit 7\nexit 1\n").unwrap();
+    std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).unwrap();
+    let fault_us = systole::clock::boot_us();
+    let xml = r#"<primitive id="stuck" class="ocf" provider="systole" type="stuck"/>"#;
+    let program = stage.lab.program().display().to_string();
+    let argv = [&program, "cibadmin", "-C", "-o", "resources", "-X", xml];
+    stage.cluster.run(&leader, &argv).unwrap();
+    stage.taken_over(fault_us, &peer);
+    stage.never_twice();
     assert_eq!(count_in_logs(stage, "fencing operation started"), 1);
 }
 

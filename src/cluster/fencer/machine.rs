@@ -50,8 +50,9 @@ pub struct Machine {
     pub(super) jobs: Jobs,
     operations: Vec<Operation>,
     pub(super) history: History,
-    /// When an operator on this node last fenced each node, unless it has been heard since.
-    fenced_by_operator: BTreeMap<NodeName, (Mono, Record)>,
+    /// When an operator or the coordinator on this node last fenced each node, unless it has been
+    /// heard since.
+    last_fenced: BTreeMap<NodeName, (Mono, Record)>,
     pub(super) tools: ToolRequests,
     next_op: u64,
     next_request_id: u64,
@@ -76,7 +77,7 @@ impl Machine {
             jobs: Jobs::for_incarnation(FencerIncarnation(incarnation)),
             operations: Vec::new(),
             history: History::default(),
-            fenced_by_operator: BTreeMap::new(),
+            last_fenced: BTreeMap::new(),
             tools: ToolRequests::default(),
             next_op: 0,
             next_request_id: first_request_id(incarnation),
@@ -218,7 +219,7 @@ impl Machine {
                 }
             }
             Event::Restarted(node) => {
-                self.fenced_by_operator.remove(&node);
+                self.last_fenced.remove(&node);
                 (self.operations.iter_mut())
                     .filter(|op| op.request.action.kills() && same_node(&op.request.target, &node))
                     .for_each(Operation::on_target_restarted);
@@ -338,7 +339,7 @@ impl Machine {
     }
 
     fn withdraw(&mut self, now: Now, target: &NodeName, out: &mut StepOutput) {
-        self.fenced_by_operator.remove(target);
+        self.last_fenced.remove(target);
         self.jobs.cancel_power_query(target, out);
         for op in &mut self.operations {
             if same_node(&op.request.target, target)
@@ -354,7 +355,7 @@ impl Machine {
     fn recent_success(&self, now: Now, request: &Request) -> Option<Record> {
         if request.client == TWO_NODE_CLIENT {
             // The history does not show whether the target has restarted since.
-            let (at, record) = self.fenced_by_operator.get(&request.target)?;
+            let (at, record) = self.last_fenced.get(&request.target)?;
             return (now.mono.since(*at) < request.tolerance_ms).then(|| record.clone());
         }
         let is_recent = |record: &Record| {
@@ -597,10 +598,9 @@ impl Machine {
             let record = op.record(now);
             self.publish(record.clone(), out);
             self.follow_up_reboot(&op);
-            if is_by_operator(&op.request) && op.has_ended_known_incarnation() {
+            if op.request.client != TWO_NODE_CLIENT && op.has_ended_known_incarnation() {
                 let fenced = (now.mono, record.clone());
-                self.fenced_by_operator
-                    .insert(record.target.clone(), fenced);
+                self.last_fenced.insert(record.target.clone(), fenced);
             }
             let outcome = op.end.expect("only finished operations get here");
             let (node, operation) = (&op.request.target, &op.id);

@@ -68,7 +68,7 @@ impl Machine {
                     return effects.push(Effect::PeerFenced(number, Err(why.into()), false));
                 }
             };
-        // An operator's fencing counts if the peer has been silent since it ended.
+        // An earlier fencing counts if the peer has been silent since it ended.
         let loss_ms = self.takeover.as_ref().map_or(0, |it| it.loss_ms);
         request.tolerance_ms = loss_ms + self.peer_overdue_ms + SILENCE_MARGIN_MS;
         // Configure the fencer with this node as its only peer, because no other node can run the
