@@ -20,6 +20,9 @@ use crate::cib::{Cib, Command};
 use crate::terms::NodeId;
 use crate::xml::Element;
 
+/// A daemon counts its incarnations up from a random number, and never gets this far.
+const INCARNATIONS_PER_DAEMON: u64 = 1 << 16;
+
 /// The open transitions of all nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
@@ -82,6 +85,13 @@ impl Record {
             }
         }
         record
+    }
+
+    /// Whether an incarnation belongs to a daemon that has recorded its departure. That daemon
+    /// exits, even if it has lost its lease and got another one since.
+    pub(crate) fn has_left(&self, node: NodeId, incarnation: u64) -> bool {
+        let left = self.absent.get(&node).copied().flatten();
+        left.is_some_and(|left| incarnation.wrapping_sub(left) < INCARNATIONS_PER_DAEMON)
     }
 
     fn read_entry(&mut self, entry: &Element) -> Option<()> {

@@ -374,12 +374,14 @@ impl CoordinatorMachine {
         self.await_booting_members(effects);
         let grace_elapsed = self.startup_grace_deadline().is_none_or(|end| now >= end);
         let (cluster_proof, cib) = (self.loss_proof(), self.cib.clone());
+        let lifecycle = crate::lifecycle::Record::read(&cib);
         for (id, name) in self.members.clone() {
             let Some(peer) = self.liveness_of(id) else {
                 continue;
             };
             if let PeerLiveness::Alive { incarnation } = peer
                 && (self.fenced_incarnations.get(&id) == Some(&incarnation)
+                    || lifecycle.has_left(id, incarnation)
                     || self.awaits_reboot(id))
             {
                 continue;

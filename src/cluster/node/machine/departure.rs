@@ -16,8 +16,9 @@ impl Machine {
             return;
         }
         let (node, record) = (self.settings.me, Record::read(&self.cib));
+        let has_left = |incarnation| record.has_left(node, incarnation);
         let transition = match record.absent.get(&node).copied() {
-            Some(absence) if absence != self.authority_inputs.incarnation => {
+            Some(absence) if !self.authority_inputs.incarnation.is_none_or(has_left) => {
                 Transition::Return { node, absence }
             }
             None if self.has_full_stop_budgets() && !record.prepared.contains(&node) => {

@@ -354,3 +354,19 @@ fn delete_action_runs_no_agent() {
     w.plan(vec![]);
     assert!(!w.machine.status().busy);
 }
+
+#[test]
+fn departing_voter_does_not_join_with_another_lease() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    w.plan(vec![]);
+    let absent = crate::xml::Element::new("absent")
+        .with("node-id", "2")
+        .with("incarnation", "20");
+    let record = crate::xml::Element::new("lifecycle").with_child(absent);
+    w.write(&Command::create("status", record));
+    for (incarnation, joined) in [(21, "20"), (7, "7")] {
+        w.step(Event::Peer(NodeId(2), PeerLiveness::Alive { incarnation }));
+        assert_eq!(w.state("2", "incarnation").as_deref(), Some(joined));
+    }
+}
