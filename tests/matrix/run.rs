@@ -574,6 +574,13 @@ impl<'a> CellRun<'a> {
             }
         }
         self.is_repairing = true;
+        // A missing file outlasts the reboot of a host that is off now.
+        if fault.dependency == "agent-file" {
+            for host in self.situation.targets.clone() {
+                self.wait(RECOVERY_LIMIT_S, |run| run.hosts.has_booted(&host));
+                self.hosts.set_fault(&host, &fault, false);
+            }
+        }
         let mut commands = Vec::new();
         if self.cell.activity == Activity::Maintenance {
             commands.push("systole crm -F configure property maintenance-mode=false");
