@@ -75,6 +75,11 @@ pub async fn run(
     backlog: &'static Backlog,
     is_shutting_down: Arc<AtomicBool>,
 ) {
+    let board = presence.progress().clone();
+    raft.set_lease_contact(move |node| {
+        let report = board.of_peer(node).filter(|it| !it.progress.disk_failed)?;
+        Some(report.heard_at.minus(report.progress.disk_stalled_ms))
+    });
     let driver = Driver {
         raft,
         presence,

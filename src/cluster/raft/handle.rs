@@ -114,6 +114,7 @@ pub(super) struct Inner {
     /// During a leadership transfer, the [`Mono`] time until which this node neither leads nor
     /// campaigns.
     pub(super) resigned_until: AtomicU64,
+    pub(super) lease_contact: super::learner_pacing::LeaseContact,
     pub(super) stop: watch::Sender<bool>,
     pub(super) reported_levels: ReportedLevels,
     /// Why this node's log contradicts the leader's, once that has been detected.
@@ -204,6 +205,7 @@ impl Raft {
             acks,
             forward_ms: AtomicU64::new(0),
             resigned_until: AtomicU64::new(0),
+            lease_contact: Default::default(),
             stop: watch::Sender::new(false),
             reported_levels: ReportedLevels::default(),
             diverged: OnceLock::new(),

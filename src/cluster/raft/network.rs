@@ -288,7 +288,7 @@ impl PeerConnection {
         if bytes.len() >= LARGE_MESSAGE_BYTES {
             return send_encoded(transport, self.to, bytes).await;
         }
-        let delay = Duration::from_millis(self.shared.timing.lease_ms);
+        let delay = self.paced_interval(self.shared.timing.lease_ms);
         repeat_until_answered(delay, || send_encoded(transport, self.to, bytes.clone())).await
     }
 
@@ -320,7 +320,14 @@ impl PeerConnection {
     }
 
     fn next_keepalive_at(&self) -> Instant {
-        Instant::now() + Duration::from_millis(self.shared.timing.heartbeat_ms)
+        Instant::now() + self.paced_interval(self.shared.timing.heartbeat_ms)
+    }
+
+    /// Lengthens the interval of repeats for a paced learner, because they add to the load that has
+    /// delayed its reply.
+    fn paced_interval(&self, ms: u64) -> Duration {
+        let is_paced = self.shared.paced.pause(self.to).is_some();
+        Duration::from_millis(if is_paced { ms + IDLE_INTERVAL_MS } else { ms })
     }
 
     /// Tracks the follower's progress. If the follower lacks an entry that it has acknowledged, its
@@ -397,7 +404,12 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         }
         self.informed = None;
         let message = Message::Append(rpc);
-        let reply = self.request(&message);
+        let reply = async {
+            match pause.is_some() && !is_heartbeat {
+                true => self.shared.paced.in_turn(self.request(&message)).await,
+                false => self.request(&message).await,
+            }
+        };
         let reply = self.with_keepalives((vote, &mut keepalive_at), || true, reply);
         let reply = reply.await?;
         match reply {

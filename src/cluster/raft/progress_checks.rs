@@ -25,6 +25,14 @@ impl Inner {
 }
 
 impl Raft {
+    /// Sets the source of the times at which the lease thread last heard each node.
+    pub(crate) fn set_lease_contact(
+        &self,
+        heard_at: impl Fn(NodeId) -> Option<Mono> + Send + Sync + 'static,
+    ) {
+        self.inner.lease_contact.set(heard_at);
+    }
+
     /// Returns whether a large message gets to the peer and back.
     pub(crate) async fn test_connection(&self, peer: NodeId) -> bool {
         self.inner.test_connection(peer, false).await

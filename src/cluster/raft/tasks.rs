@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::election::{ElectionAction, ElectionInput, ElectionTimers};
 use super::handle::{Inner, TRANSFER_TIMEOUT_MS};
-use super::learner_pacing::{IDLE_INTERVAL_MS, paced_members};
+use super::learner_pacing::{IDLE_INTERVAL_MS, paced_members, patience_ms};
 use super::membership;
 use super::network::{Message, Reply, send_request};
 use super::type_config::{Metrics, Request, term_of};
@@ -42,7 +42,10 @@ pub(super) async fn run(inner: Arc<Inner>) {
             election.record_campaign(began);
         }
         let step = if inner.two_node.is_raft_enabled() {
-            election.step(now, inner.election_input())
+            let mut input = inner.election_input();
+            let leader = metrics.borrow().current_leader;
+            input.last_contact = inner.extend_leader_contact(leader, input.last_contact);
+            election.step(now, input)
         } else {
             // Raft traffic is blocked, so this node neither leads nor votes.
             ElectionAction::Wait(now.plus(inner.config.timing.heartbeat_ms))
@@ -228,6 +231,11 @@ impl Inner {
         }
     }
 
+    fn extend_leader_contact(&self, leader: Option<NodeId>, contact: Mono) -> Mono {
+        let patience_ms = patience_ms(&self.state.borrow());
+        self.lease_contact.extend(leader, contact, patience_ms)
+    }
+
     pub(super) fn record_pre_vote_grant(&self, to: NodeId) {
         *self.last_vote_grant.lock().expect("no panic while held") = Some((to, Mono::now()));
     }
@@ -324,15 +332,18 @@ impl Inner {
         let last_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
         let voters = metrics.membership_config.membership().voter_ids().count() as u64;
         let is_paced = paced_members(&self.state.borrow()).any(|id| id == self.me);
-        let skipped_ms = if is_paced { IDLE_INTERVAL_MS } else { 0 };
-        Mono::now().since(last_contact)
-            > skipped_ms + timing.election_ms + (voters + 2) * timing.stagger_ms
+        let last_contact = match is_paced {
+            true => last_contact.plus(IDLE_INTERVAL_MS + patience_ms(&self.state.borrow())),
+            false => self.extend_leader_contact(metrics.current_leader, last_contact),
+        };
+        Mono::now().since(last_contact) > timing.election_ms + (voters + 2) * timing.stagger_ms
     }
 
     fn is_established_leader(&self, metrics: &Metrics) -> bool {
         let own_term = metrics.last_applied.as_ref().map(term_of) == Some(metrics.current_term);
         let timing = self.config.timing;
-        let ack_timeout_ms = timing.lease_ms + 2 * timing.election_ms;
+        let ack_timeout_ms =
+            timing.lease_ms + 2 * timing.election_ms + patience_ms(&self.state.borrow());
         let joint = metrics.membership_config.membership().get_joint_config();
         let leader = (self.me, metrics.current_term);
         metrics.state == ServerState::Leader
