@@ -171,10 +171,12 @@ impl AttributeManager {
             Event::Told(from, message) => self.on_peer_message(now, from, message),
             Event::Sent(to, delivered) => self.on_sent(now, to, delivered),
             Event::Cib(cib) => {
-                self.cib = cib;
+                let before = std::mem::replace(&mut self.cib, cib);
                 self.cib_values.refresh(&self.cib);
-                self.reconcile_remote_nodes(now);
-                self.reconcile_online_nodes();
+                if !crate::lifecycle::has_same_membership(&before, &self.cib) {
+                    self.reconcile_remote_nodes(now);
+                    self.reconcile_online_nodes();
+                }
                 self.publish_own_attributes(now);
             }
             Event::Restore(cib) => self.restore(now, &cib),

@@ -38,6 +38,16 @@ fn node_state(cib: &Cib, node: NodeId) -> Option<&Element> {
     cib.status()?.child_by_id("node_state", &node.to_string())
 }
 
+/// Whether two CIBs agree on the DC and on the attributes of each `node_state`, as they do after
+/// an operation's result.
+pub(crate) fn has_same_membership(a: &Cib, b: &Cib) -> bool {
+    let same = |(a, b): (&Element, &Element)| a.ptr_eq(b) || a.same_attrs(b);
+    a.root().get("dc-uuid") == b.root().get("dc-uuid")
+        && a.status().zip(b.status()).is_some_and(|(a, b)| {
+            a.nodes().len() == b.nodes().len() && a.children().zip(b.children()).all(same)
+        })
+}
+
 /// Returns the incarnation that has joined last.
 pub fn joined_incarnation(cib: &Cib, node: NodeId) -> Option<u64> {
     node_state(cib, node)?.get("incarnation")?.parse().ok()

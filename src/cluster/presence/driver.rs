@@ -50,6 +50,9 @@ pub struct Tls {
     pub round: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
+/// For how long queued events may postpone the next snapshot.
+const MAX_SNAPSHOT_AGE_MS: u64 = 10;
+
 /// Startup settings of the thread.
 pub struct Settings {
     /// This node.
@@ -223,7 +226,7 @@ async fn run(
     let mut machine = machine.with_voter_record(settings.notebook.read());
     let mut paths = HeartbeatPaths::new(settings.tls.clone(), settings.timing, events.clone());
     let mut effects = Vec::new();
-    let mut seen_term = 0;
+    let (mut seen_term, mut published_at) = (0, Mono(0));
     let mut seen_voter_config = VoterConfigId::default();
     let addresses_of = |node: NodeId| {
         let addresses = addresses.lock().expect("no panic while held");
@@ -309,6 +312,14 @@ async fn run(
                 other => for_daemon.push(other),
             }
         }
+        // A snapshot covers all members, so queued heartbeats share one.
+        if for_daemon.is_empty()
+            && !events_in.is_empty()
+            && now.since(published_at) < MAX_SNAPSHOT_AGE_MS
+        {
+            continue;
+        }
+        published_at = now;
         let snapshot = machine.snapshot(now);
         record_lease_metrics(&view.borrow(), &snapshot, now);
         let is_renewed = snapshot.held && snapshot.improves_on(&view.borrow());

@@ -38,7 +38,7 @@ const HEALTHY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const UNHEALTHY_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// In a large cluster, the interval of a healthy path is this much per member, so that a node sends
 /// the same number of probes at any size.
-const PROBE_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(250);
+const PROBE_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(500);
 /// Time without a response after which a caller probes the path.
 const FIRST_PROBE_DELAY: Duration = Duration::from_millis(50);
 /// Interval of further probes while the response is outstanding.

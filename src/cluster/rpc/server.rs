@@ -38,7 +38,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// that idle connections cannot lock out members. A member's handshake finishes quickly and is
 /// therefore unlikely to be evicted.
 pub(super) const MAX_CONCURRENT_HANDSHAKES: usize = 256;
-/// Keepalive interval and timeout for detecting dead connections, such as those of a machine that
+/// Longer than the interval of the probes, so that a live connection needs no keepalive.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(60);
+/// Keepalive timeout for detecting dead connections, such as those of a machine that
 /// lost power.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Retry interval for binding an unavailable address.
@@ -117,7 +119,7 @@ pub async fn serve(
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
-            .http2_keepalive_interval(Some(KEEPALIVE_TIMEOUT))
+            .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
             .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
             .initial_connection_window_size(path::HTTP2_WINDOW_BYTES)
             .initial_stream_window_size(path::HTTP2_WINDOW_BYTES)

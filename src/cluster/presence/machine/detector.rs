@@ -166,7 +166,10 @@ impl Machine {
                     Some(_) => {}
                     None => drop(detector.refusal_thresholds.remove(&id)),
                 }
-                let proof_time = self.proof_time(now, id, detector);
+                let proof_time = match verdict {
+                    Some(PeerState::Lost { .. }) => self.proof_time(now, id, detector),
+                    _ => now,
+                };
                 let tracker = self.quorum.peers.get(&id);
                 let advertised_policy = tracker
                     .and_then(|tracker| tracker.advertised.current())
@@ -433,12 +436,16 @@ impl Machine {
             return Vec::new();
         }
         let others = self.members.iter().filter(|id| **id != self.me);
+        let long_lease_ms = self.long_lease_ms();
         let end = |id: NodeId| {
             // The other voters may already make long promises while this one does not.
-            let heard = self.quorum.last_heartbeat(id, self.quorum.tracking_since);
-            let long = self.long_lease_ms().map_or(Mono(0), |ms| heard.plus(ms));
+            let heard = || self.quorum.last_heartbeat(id, self.quorum.tracking_since);
+            let long = long_lease_ms.map_or(Mono(0), |ms| heard().plus(ms));
             let promised = self.quorum.voter.granted_until(id).max(long);
             let unheard = promised.max(now).plus(self.timing.suspect_ms);
+            if !self.quorum.refusals.has_any(id) {
+                return unheard;
+            }
             // On a slow link only an earlier proof exists, which may show a later promise.
             let detector = self.quorum.detector.as_ref();
             let earlier =

@@ -109,6 +109,11 @@ impl RefusalTracker {
         Some(ends?.0.max(self.former_until))
     }
 
+    /// Whether any voter has reported a refusal of this node.
+    pub(crate) fn has_any(&self, node: NodeId) -> bool {
+        self.refusals.contains_key(&node)
+    }
+
     /// Drops expired refusals so that equivalent states compare equal in the model checker.
     #[cfg(test)]
     pub(super) fn drop_before(&mut self, now: Mono) {
