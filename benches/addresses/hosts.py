@@ -43,6 +43,7 @@ class Host:
 
     def power_on(self) -> None:
         """Boots the host, and starts the daemon that it ran before."""
+        (self.directory / f"{self.name}.off").unlink(missing_ok=True)
         namespaces = ["setpriv", "--pdeathsig", "KILL", "unshare", "-mnuip", "--mount-proc", "--kill-child"]
         command = [*namespaces, "bash", "-c", BOOT, "-", self.name, str(self.directory)]
         self.holder = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=ENVIRONMENT)
@@ -60,6 +61,7 @@ class Host:
     def power_off(self) -> None:
         """Disconnects the host and kills its processes."""
         ip(f"link set {self.name}-0 nomaster\nlink set {self.name}-1 nomaster")
+        (self.directory / f"{self.name}.off").touch()
         with open(f"/proc/{self.pid}/ns/net", "rb"):  # keeps the links until they are deleted
             os.kill(self.pid, signal.SIGKILL)
             self.holder.communicate()

@@ -34,6 +34,8 @@ from hosts import (
 from recovery import busy, churn, notice
 
 EVERYTHING = f"^[^ ]*(systole|keepalived) |{DAEMONS}"
+# Reports the true power state, and fails to switch off a host that is on.
+POWER_HOOK = '#!/bin/sh\noff="${0%/*}/$2.off"\ncase $1 in status) [ ! -e $off ] || exit 2 ;; off|reboot) [ -e $off ] ;; esac\n'
 # Takes 3 s to confirm, and never reports a node as off beforehand.
 FENCE_HOOK = '#!/bin/sh\ncase "$*" in *off*|*reboot*) echo "$*" >> "$0.calls"; sleep 3 ;; esac\n'
 
@@ -205,9 +207,13 @@ def starts(args: Namespace, hosts: list[Host]) -> str:
 def scale(args: Namespace, hosts: list[Host]) -> str:
     """Stability and cost of --nodes with --count resources for --seconds, then the loss of an address's node."""
     began = time.monotonic()
-    prepare(args, hosts)
+    form_cluster(hosts)
     print(f"formed in {time.monotonic() - began:.0f} s", flush=True)
-    text = "rsc_defaults resource-stickiness=1\nproperty enable-startup-probes=false\n"
+    hook = hosts[0].directory / "fence"
+    hook.write_text(POWER_HOOK)
+    hook.chmod(0o755)
+    text = f"primitive power stonith:fence_hook params hook={hook} pcmk_host_check=none\n"
+    text += "rsc_defaults resource-stickiness=1\nproperty enable-startup-probes=false stonith-enabled=true\n"
     text += "".join(f"primitive d{n} ocf:systole:Dummy op monitor interval=60s\n" for n in range(args.count - 1))
     text += f"primitive vip ocf:systole:IPaddr2 params ip={address(0)} op monitor interval=10s\n"
     configure(hosts[0], f"{text}location home vip 100: {hosts[-1].name}")
