@@ -229,7 +229,7 @@ const LARGE_CLUSTER: Scenario = Scenario {
     nodes: 100,
     voters: 5,
     fencing: true,
-    more: 996,
+    more: 96,
     ..THREE_VOTERS
 };
 
