@@ -204,6 +204,7 @@ impl Router {
                     if let presence::Effect::Peer(id, state) = &effect {
                         let name = member_name(&self.raft.local().members, *id);
                         self.event_counter.observe_peer(*id, &name, *state);
+                        self.announce_votes();
                     }
                     self.step(Event::Presence(effect)).await;
                 }
@@ -428,7 +429,22 @@ impl Router {
         }
     }
 
+    /// Tells the coordinator which nodes it can fence without losing quorum.
+    fn announce_votes(&self) {
+        let peers = self.presence.snapshot().peers.into_iter();
+        let alive = peers.filter(|(_, state, _)| matches!(state, PeerState::Alive { .. }));
+        let votes = coordinator::containment::Votes {
+            voters: self.node.voters().to_vec(),
+            responsive: alive.map(|(id, ..)| id).chain([self.me]).collect(),
+            is_two_node: self.raft.two_node().is_some(),
+        };
+        coordinator::containment::set_votes(&self.coordinator, votes);
+    }
+
     async fn tick(&mut self) {
+        if self.raft.leadership().borrow().mine {
+            self.announce_votes();
+        }
         self.record_peer_contact();
         self.announce_cluster_level().await;
         let applied_term = self.raft.applied_term();

@@ -87,7 +87,7 @@ fn voter_stays_for_a_node_that_is_shutting_down() {
     );
 }
 
-fn count_in_logs(stage: &Stage<'_>, text: &str) -> usize {
+pub(crate) fn count_in_logs(stage: &Stage<'_>, text: &str) -> usize {
     let logs = stage.lab.names().into_iter();
     let logs = logs.map(|host| std::fs::read_to_string(stage.lab.log(&host, "daemon")).unwrap());
     logs.map(|log| log.matches(text).count()).sum()

@@ -34,6 +34,7 @@ mod cluster;
 mod connections;
 mod disks;
 mod drain;
+mod failed_stops;
 mod failure_handling;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
@@ -91,6 +92,7 @@ fn scenarios() -> Vec<Scenario> {
         cluster::SCENARIOS,
         takeover::SCENARIOS,
         lifecycle::SCENARIOS,
+        failed_stops::SCENARIOS,
         failure_handling::SCENARIOS,
         disks::SCENARIOS,
         sbd::SCENARIOS,

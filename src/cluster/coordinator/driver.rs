@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
+use super::containment::Votes;
 use super::machine::{CoordinatorMachine, Settings};
 use super::types::{CoordinatorStatus, Effect, Event};
 use crate::cib::Cib;
@@ -24,6 +25,7 @@ pub struct Handle {
     events: mpsc::UnboundedSender<Event>,
     status: Arc<Mutex<CoordinatorStatus>>,
     progress: Arc<Progress>,
+    votes: watch::Sender<Votes>,
 }
 
 /// Counters that let a supervisor distinguish a hang from idleness.
@@ -68,6 +70,11 @@ impl Handle {
     }
 }
 
+/// Tells the coordinator what quorum rests on. That takes effect before any later event.
+pub fn set_votes(coordinator: &Handle, votes: Votes) {
+    (coordinator.votes).send_if_modified(|old| std::mem::replace(old, votes) != *old);
+}
+
 /// Starts the driver. Effects arrive on the returned channel.
 pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
     let (events, mut events_in) = mpsc::unbounded_channel();
@@ -77,7 +84,9 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
         events: events.clone(),
         status: Arc::clone(&status),
         progress: Arc::default(),
+        votes: watch::Sender::default(),
     };
+    let mut votes = handle.votes.subscribe();
     let progress = Arc::clone(&handle.progress);
     let plans = start_planner(planner, events, Arc::clone(&progress));
     tokio::spawn(async move {
@@ -89,6 +98,10 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
             let wake = machine.wake_at(stepped_at);
             let event = tokio::select! {
                 biased;
+                Ok(()) = votes.changed() => {
+                    machine.set_votes(votes.borrow_and_update().clone());
+                    Event::Tick
+                }
                 event = events_in.recv() => match event {
                     Some(event) => event,
                     None => return,

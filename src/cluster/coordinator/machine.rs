@@ -28,6 +28,7 @@ mod backoff;
 mod cold_start;
 mod degraded;
 mod dispatch;
+mod failed_stops;
 mod failure;
 mod fencing;
 mod foreign_operations;
@@ -132,6 +133,7 @@ pub struct CoordinatorMachine {
     /// Ownership entries, as (node, resource), that have blocked an action. The resource of each
     /// entry has been probed again as a result.
     probed_again: BTreeSet<(String, String)>,
+    votes: Option<super::containment::Votes>,
     /// IP address resources, as (node, resource), whose ownership was released while their node was
     /// suspected but not yet lost.
     evicted: BTreeSet<(NodeId, String)>,
@@ -225,6 +227,7 @@ impl CoordinatorMachine {
             checks_ownership: false,
             is_blocked: false,
             probed_again: BTreeSet::new(),
+            votes: None,
             evicted: BTreeSet::new(),
             startups: BTreeMap::new(),
             announced: BTreeSet::new(),

@@ -13,6 +13,8 @@ mod abort;
 mod cib_diff;
 #[doc(hidden)]
 pub mod conflicts;
+#[doc(hidden)]
+pub mod containment;
 mod driver;
 mod join;
 mod limits;

@@ -140,6 +140,11 @@ impl<'a> OwnershipEntry<'a> {
         self.attribute("stop-failed") == "true"
     }
 
+    /// Whether a monitor has found the resource running, or it was promoted.
+    pub(super) fn has_role(self) -> bool {
+        self.0.has("role")
+    }
+
     /// Whether the node is a guest node, whose resources stop with its container.
     pub fn is_on_guest(self) -> bool {
         self.attribute("guest") == "true"

@@ -97,6 +97,9 @@ fn reject_status_write(command: &Command) -> Result<(), Failure> {
         crate::lifecycle::RECORD_TAG if command.op.writes() => {
             Some("only the cluster can change the lifecycle record")
         }
+        crate::coordinator::containment::RECORD_TAG if command.op.writes() => {
+            Some("only the cluster can change the record of failed stops")
+        }
         "status" if command.op == Op::Replace => Some(
             "the status section of a running cluster cannot be replaced; to rebuild it from the \
              nodes, run `crm resource refresh`",

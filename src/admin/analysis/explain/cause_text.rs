@@ -264,7 +264,20 @@ pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
                 "block" if *task == Verb::Stop && !outcome.facts.options.fencing_enabled => {
                     " (on-fail=block, the default for a stop while fencing is off)".to_owned()
                 }
-                other => format!(" (on-fail={other})"),
+                other => {
+                    let (resource, node) =
+                        (&outcome.facts.rscs[*rsc].id, &outcome.facts.nodes[*on].name);
+                    let mut blocks =
+                        crate::coordinator::containment::blocks(outcome.facts.status());
+                    let block = blocks.find(|it| {
+                        it.node == node.as_str()
+                            && [resource.as_str(), resource.base()].contains(&it.resource)
+                    });
+                    match block.filter(|_| *task == Verb::Stop) {
+                        Some(it) => format!(" ({}: {})", it.cause(), it.remedy()),
+                        None => format!(" (on-fail={other})"),
+                    }
+                }
             };
             format!(
                 "{task}{interval} of {} failed on {}: {result}{handling}",

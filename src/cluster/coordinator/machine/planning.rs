@@ -41,6 +41,8 @@ impl CoordinatorMachine {
         }
         if self.planning.is_none()
             && self.may_plan(now)
+            && self.pending_plan.is_some()
+            && self.ensure_containment(effects)
             && self.has_transition_delay_elapsed(now)
             && let Some(reason) = self.pending_plan.take()
         {

@@ -529,6 +529,15 @@ pub const OPTIONS: &[ClusterOption] = &[
          wait for fencing. Needs a kernel with nftables, and is \
          limited to the short lease of the timing profile. Less than 200ms applies only with the fast profile",
     )),
+    option(
+        "contain-failed-stops",
+        Boolean,
+        "true",
+        Systole,
+        "Whether a failed stop blocks its resource, instead of having its node fenced, if the agent \
+         rejects the configuration, if quorum would be lost, or if the resource has had a node fenced \
+         and has not run since. With false, every failed stop leads to fencing, as in Pacemaker",
+    ),
     without_default(option(
         "level-limit",
         Kind::Count,

@@ -130,7 +130,26 @@ fn read_op(facts: &mut Facts, state: &mut EntryState, at: usize, op: &HistoryOp)
 
 pub(super) fn result_meta(facts: &Facts, state: &EntryState, result: &InterpretedResult) -> OpMeta {
     let task = result.op.task.clone().into();
-    facts.op_meta(state.rsc, Some(state.node), &task, result.op.interval_ms)
+    let mut meta = facts.op_meta(state.rsc, Some(state.node), &task, result.op.interval_ms);
+    if meta.on_fail == OnFail::Fence
+        && meta.table.get("on-fail").is_none()
+        && is_contained(facts, state.node, result.op)
+    {
+        meta.on_fail = OnFail::Block;
+    }
+    meta
+}
+
+/// Whether the coordinator has recorded that this failed stop must not get its node fenced.
+fn is_contained(facts: &Facts, node: NodeIdx, op: &HistoryOp) -> bool {
+    let record = facts.status().and_then(|it| it.child("containment"));
+    let mut blocks = record
+        .into_iter()
+        .flat_map(|it| it.children_named("blocked"));
+    blocks.any(|it| {
+        it.get("node-id") == Some(&*facts.nodes[node].id)
+            && it.get("resource") == op.key().strip_suffix("_stop_0")
+    })
 }
 
 /// Remaps the exit and execution status to their effective values. // rules/input §22.3
