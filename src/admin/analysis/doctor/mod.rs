@@ -14,6 +14,7 @@ mod nodes;
 pub(crate) mod packages;
 mod pair;
 mod prerequisites;
+mod present_faults;
 mod sbd;
 pub mod settings;
 mod stop_budgets;
@@ -74,7 +75,8 @@ pub struct DoctorInput<'a> {
 
 /// Runs all checks and returns the findings, most severe first.
 pub fn run_all_checks(input: &DoctorInput<'_>) -> Vec<Finding> {
-    let mut found = config::findings(input);
+    let mut found = present_faults::findings(input);
+    found.extend(config::findings(input));
     found.extend(watchdog::findings(input));
     found.extend(stop_budgets::findings(input));
     found.extend(nodes::findings(input));

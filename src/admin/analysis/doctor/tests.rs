@@ -312,3 +312,23 @@ fn reports_ineffective_watchdog_and_timeout_below_msgwait() {
     assert_eq!(found(disks(10_000)), (false, false));
     assert_eq!(found(disks(120_000)), (false, true));
 }
+
+#[test]
+fn lost_quorum_comes_first() {
+    let first = |quorate| {
+        let cluster = ClusterStatus {
+            me: NodeId(1),
+            members: (1..=3).map(member).collect(),
+            quorate,
+            ..ClusterStatus::default()
+        };
+        run_doctor(&cib("", "", ""), Some(&cluster), &[report("n1")]).remove(0)
+    };
+    assert_eq!(first(false).what, "no quorum: 1 of 3 voters respond");
+    assert!(
+        first(false)
+            .command
+            .contains("n2, n3; only if they are off for good: systole force-quorum")
+    );
+    assert_ne!(first(true).kind, "no-quorum");
+}

@@ -1,0 +1,45 @@
+//! Faults that keep services down now. They are listed before any latent problem.
+
+use super::{DoctorInput, Finding, Severity};
+use crate::coordinator::containment;
+
+/// Returns all findings of this module.
+pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let blocks = containment::blocks(input.cib.status()).map(|block| Finding {
+        severity: Severity::Danger,
+        kind: "failed-stop",
+        object: block.resource.to_owned(),
+        what: format!("a stop failed, but {}", block.cause()),
+        why: "The resource is blocked: it starts nowhere else, and the node cannot shut down cleanly.",
+        command: block.remedy(),
+    });
+    lost_quorum(input).into_iter().chain(blocks).collect()
+}
+
+fn lost_quorum(input: &DoctorInput<'_>) -> Option<Finding> {
+    let cluster = input.cluster.filter(|it| !it.quorate)?;
+    let voters = cluster.members.iter().filter(|it| it.role.votes());
+    let (present, absent): (Vec<&str>, Vec<&str>) =
+        voters.map(|it| it.name.as_str()).partition(|name| {
+            input
+                .nodes
+                .iter()
+                .any(|it| it.name == *name && it.silent.is_none())
+        });
+    let (all, names) = (present.len() + absent.len(), absent.join(", "));
+    let last_resort = match cluster.more["two_node"]["on"] == true {
+        true => format!("if it is certainly off: crm node clearstate {names}"),
+        false => "only if they are off for good: systole force-quorum".to_owned(),
+    };
+    Some(Finding {
+        severity: Severity::Danger,
+        kind: "no-quorum",
+        object: "quorum".into(),
+        what: format!("no quorum: {} of {all} voters respond", present.len()),
+        why: "Nothing is started or recovered, and the configuration cannot be changed.",
+        command: match 2 * present.len() > all {
+            true => "check that TCP 5405 and TCP and UDP 5406 are open between the voters".into(),
+            false => format!("start or reconnect {names}; {last_resort}"),
+        },
+    })
+}
