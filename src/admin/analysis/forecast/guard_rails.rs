@@ -58,6 +58,15 @@ pub enum ChangeWarning {
     Maintenance,
     /// The cluster does not converge.
     NeverSettles,
+    /// A running resource would no longer survive the loss of a node.
+    NoFailover {
+        /// Id of the primitive.
+        rsc: String,
+        /// Name of such a node.
+        node: String,
+        /// The reason, as given by `crm drill`.
+        why: String,
+    },
 }
 
 impl ChangeWarning {
@@ -72,6 +81,7 @@ impl ChangeWarning {
             ChangeWarning::SplitBrain { .. } => "split-brain",
             ChangeWarning::Maintenance => "maintenance",
             ChangeWarning::NeverSettles => "never-settles",
+            ChangeWarning::NoFailover { .. } => "no-failover",
         }
     }
 }
@@ -117,6 +127,10 @@ impl fmt::Display for ChangeWarning {
                 "neither fencing nor quorum protects the cluster (stonith-enabled=false with \
                  no-quorum-policy={policy}): after a network partition, both sides run the same \
                  resources"
+            ),
+            ChangeWarning::NoFailover { rsc, node, why } => write!(
+                f,
+                "{rsc} would no longer fail over if {node} is lost: {why}"
             ),
             ChangeWarning::Maintenance => {
                 f.write_str("maintenance mode: nothing is monitored, recovered or fenced any more")

@@ -9,6 +9,7 @@ mod converge;
 mod drill;
 mod drill_text;
 mod durations;
+mod failover;
 mod guard_rails;
 mod objects;
 mod outage;
@@ -80,12 +81,14 @@ pub fn forecast(
     }
     let durations = OperationDurations::from_cib(old);
     let summary = with.rounds.iter().flat_map(|round| round.summary_lines());
+    let mut rails = guard_rails::new_warnings(&without, &with, new);
+    rails.extend(failover::lost_failovers(&without, &with, input));
     Ok(Forecast {
         objects: changed_objects(&patch, old, new),
         summary: summary.collect(),
         actions: with.action_count(),
         interruptions: interruptions(&without.standing, &with.rounds, &durations),
-        rails: guard_rails::new_warnings(&without, &with, new),
+        rails,
         settles: with.converged,
         due_anyway: without.action_count(),
     })

@@ -338,3 +338,26 @@ fn drill_includes_clone_with_fewer_instances_than_nodes() {
     let result: Vec<&str> = result.fates.iter().map(|(rsc, _)| rsc.as_str()).collect();
     assert_eq!(result, ["web"]);
 }
+
+#[test]
+fn change_that_ends_failover_causes_a_warning() {
+    let group = format!(
+        "<group id='g'>{}{}</group>",
+        dummy("ip", ""),
+        dummy("web", "")
+    );
+    let with = |constraints| cib(NO_FENCING, &group, constraints);
+    let cycle = "<rsc_order id='back' first='web' then='ip'/>";
+    let ban = "<rsc_location id='never' rsc='g' node='n2' score='-INFINITY'/>";
+    for (constraint, cause) in [(cycle, "`back`"), (ban, "never")] {
+        let texts = warning_texts(&forecast_change(&with(""), &with(constraint)));
+        let is_named = |it: &String| {
+            it.starts_with("ip would no longer fail over if n1 is lost") && it.contains(cause)
+        };
+        assert!(texts.iter().any(is_named), "{texts:?}");
+    }
+    let preference = "<rsc_location id='home' rsc='g' node='n1' score='5'/>";
+    assert_eq!(forecast_change(&with(""), &with(preference)).rails, []);
+    let both = format!("{ban}{preference}");
+    assert_eq!(forecast_change(&with(ban), &with(&both)).rails, []);
+}
