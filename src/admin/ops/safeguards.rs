@@ -1,4 +1,4 @@
-//! Detects when a configuration change removes a safeguard: agent state, maintenance or a ban.
+//! Detects when a configuration change removes a safeguard: agent state, a hold or a ban.
 
 use crate::{cib::config::moves::Move, terms::text, xml::Element};
 
@@ -11,18 +11,28 @@ pub fn removed_safeguards(old: &Element, new: &Element, now_s: i64) -> Vec<Strin
         .map(|key| format!("removes {key}, which an agent or fence handler wrote"))
         .collect();
 
-    let is_on = |configuration: &Element| {
+    let is_on = |configuration: &Element, option| {
         let properties = configuration.child("crm_config");
-        properties.is_some_and(|it| has_flag(it, "maintenance-mode"))
+        properties.is_some_and(|it| has_flag(it, option, true))
     };
-    if is_on(old) && !is_on(new) {
-        removed.push("turns maintenance-mode off".to_owned());
+    for option in ["maintenance-mode", "stop-all-resources"] {
+        if is_on(old, option) && !is_on(new, option) {
+            removed.push(format!("turns {option} off"));
+        }
     }
-    for owner in nodes_and_resources(old).filter(|it| has_flag(it, "maintenance")) {
-        let same =
-            nodes_and_resources(new).find(|it| it.tag() == owner.tag() && name(it) == name(owner));
-        if same.is_some_and(|it| !has_flag(it, "maintenance")) {
-            removed.push(format!("takes {} out of maintenance", name(owner)));
+    if level_limit(new) > level_limit(old) {
+        removed.push("lifts level-limit, which can make a downgrade impossible".to_owned());
+    }
+    for (flag, value) in [("maintenance", true), ("is-managed", false)] {
+        for owner in nodes_and_resources(old).filter(|it| has_flag(it, flag, value)) {
+            let same = nodes_and_resources(new)
+                .find(|it| it.tag() == owner.tag() && name(it) == name(owner));
+            if same.is_some_and(|it| !has_flag(it, flag, value)) {
+                removed.push(match value {
+                    true => format!("takes {} out of maintenance", name(owner)),
+                    false => format!("makes {} managed again", name(owner)),
+                });
+            }
         }
     }
 
@@ -49,8 +59,51 @@ fn name(owner: &Element) -> &str {
     owner.get("uname").or(owner.id()).unwrap_or_default()
 }
 
-/// Whether one of the owner's own attribute sets has `flag` set to true.
-fn has_flag(owner: &Element, flag: &str) -> bool {
-    let mut pairs = owner.children().flat_map(Element::children);
-    pairs.any(|pair| pair.get("name") == Some(flag) && text::is_true(pair.get("value")))
+/// Returns the values of `name` in the owner's own attribute sets.
+fn values<'a>(owner: &'a Element, name: &'a str) -> impl Iterator<Item = &'a str> {
+    let pairs = owner.children().flat_map(Element::children);
+    pairs
+        .filter(move |it| it.get("name") == Some(name))
+        .filter_map(|it| it.get("value"))
+}
+
+fn has_flag(owner: &Element, flag: &str, value: bool) -> bool {
+    values(owner, flag).any(|it| text::boolean(it) == Some(value))
+}
+
+fn level_limit(configuration: &Element) -> i64 {
+    let limit = configuration
+        .child("crm_config")
+        .and_then(|it| values(it, "level-limit").find_map(text::integer));
+    limit.unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lifted_holds_are_named() {
+        let parse = |options: &str, meta: &str| {
+            let text = format!(
+                "<configuration><crm_config><cluster_property_set>{options}</cluster_property_set></crm_config>\
+                 <resources><primitive id='db'><meta_attributes>{meta}</meta_attributes></primitive></resources></configuration>"
+            );
+            crate::xml::parse(&text, &crate::xml::Limits::CIB).unwrap()
+        };
+        let held = parse(
+            "<nvpair name='stop-all-resources' value='true'/><nvpair name='level-limit' value='2'/>",
+            "<nvpair name='is-managed' value='false'/>",
+        );
+        assert_eq!(
+            removed_safeguards(&held, &parse("", ""), 0),
+            [
+                "turns stop-all-resources off",
+                "lifts level-limit, which can make a downgrade impossible",
+                "makes db managed again"
+            ]
+        );
+        assert!(removed_safeguards(&parse("", ""), &held, 0).is_empty());
+        assert!(removed_safeguards(&held, &held, 0).is_empty());
+    }
 }
