@@ -29,7 +29,7 @@ impl World {
             primitive("b"),
             each(
                 "node_state",
-                r#"in_ccm="true" crmd="online" join="member" expected="member" incarnation="1""#
+                r#"in_ccm="1000" crmd="online" join="member" expected="member" incarnation="1""#
             ),
         );
         let all: BTreeSet<NodeId> = (1..=nodes).map(NodeId).collect();
@@ -158,7 +158,7 @@ fn resource_has_one_node_fenced_until_it_runs_again() {
     assert_eq!(w.result(2, "a", "stop", 1), "fence h2");
     assert_eq!(w.result(1, "a", "stop", 1), "fence h2, repeated h1");
     w.erase(2, "2");
-    assert_eq!(w.result(2, "a", "stop", 1), "repeated h1, repeated h2");
+    assert_eq!(w.result(2, "a", "stop", 1), "repeated h2, repeated h1");
     w.erase(1, "1");
     w.erase(2, "2");
     w.result(3, "a", "start", 0);
