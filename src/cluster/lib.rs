@@ -37,6 +37,8 @@ pub mod progress;
 
 pub mod rpc;
 
+pub mod readiness;
+
 mod released;
 
 #[cfg(test)]

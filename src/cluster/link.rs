@@ -41,6 +41,9 @@ const REDIAL_DELAY: Duration = Duration::from_millis(200);
 const DETOUR_DELAY: Duration = Duration::from_millis(300);
 /// The first byte of a heartbeat connection to the RPC port. No TLS record begins with it.
 const HEARTBEAT_MARKER: u8 = 1;
+/// The datagrams that test a lease port. The reply is no longer, and is not itself a request.
+pub(crate) const ECHO_REQUEST: &[u8] = b"systole echo?";
+pub(crate) const ECHO_REPLY: &[u8] = b"systole echo!";
 /// Maximum number of parallel connection attempts.
 const MAX_DIALS: usize = 6;
 
@@ -112,17 +115,20 @@ pub(crate) async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     }
 }
 
+/// Connects to an RPC port, and marks the connection as one for heartbeats.
+pub(crate) async fn dial_marked(address: SocketAddr) -> io::Result<TcpStream> {
+    let mut stream = dial(address).await?;
+    stream.write_all(&[HEARTBEAT_MARKER]).await?;
+    Ok(stream)
+}
+
 /// Connects to a node's lease port or, if a firewall blocks that, to its RPC port, which is one
 /// lower. The node then hands the connection to its lease thread.
 pub(crate) async fn dial_for_heartbeats(address: SocketAddr) -> io::Result<TcpStream> {
     let began = Instant::now();
     let rpc_address = SocketAddr::new(address.ip(), address.port().saturating_sub(1));
     let mut direct = pin!(dial(address));
-    let mut detour = pin!(async {
-        let mut stream = dial(rpc_address).await?;
-        stream.write_all(&[HEARTBEAT_MARKER]).await?;
-        io::Result::Ok(stream)
-    });
+    let mut detour = pin!(dial_marked(rpc_address));
     let result = match timeout(DETOUR_DELAY, &mut direct).await {
         Ok(result) => result,
         Err(_) => tokio::select! {

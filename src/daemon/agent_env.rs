@@ -41,17 +41,21 @@ fn daemon_env_vars(paths: &Paths) -> Vec<(String, String)> {
     vec![("SYSTOLE_DIR".into(), paths.data.display().to_string())]
 }
 
-/// Returns the search path and environment for fence agents.
+/// Returns the configuration of this node's fencer.
 pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::driver::Config {
-    let agent_env = agent_environment(paths, &config.name);
     fencer::driver::Config {
         node: config.name.clone(),
-        place: fencer::agent::FenceAgentEnv {
-            agents: vec!["/usr/sbin".into(), paths.data.join("agents/fence")],
-            path: agent_env.path(),
-            secrets: agent_env.secrets.clone(),
-            extra_env: agent_env.extra_env.clone(),
-        },
+        place: fence_environment(&agent_environment(paths, &config.name)),
+    }
+}
+
+/// Returns the search path and environment for fence agents.
+pub(super) fn fence_environment(agent_env: &AgentEnvironment) -> fencer::agent::FenceAgentEnv {
+    fencer::agent::FenceAgentEnv {
+        agents: vec!["/usr/sbin".into(), agent_env.own_agents.join("fence")],
+        path: agent_env.path(),
+        secrets: agent_env.secrets.clone(),
+        extra_env: agent_env.extra_env.clone(),
     }
 }
 

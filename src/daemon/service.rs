@@ -32,7 +32,7 @@ use crate::rpc::{
     PeerCall, PeerRequest, PeerResponse, PeerService, Peers,
 };
 use crate::terms::{CrmExit, NodeId, NodeName, Term};
-use crate::{attributes, coordinator, executor, fencer, presence, rpc};
+use crate::{attributes, coordinator, executor, fencer, presence, readiness, rpc};
 
 /// Maximum number of changes queued for a slow subscriber.
 const SUBSCRIBER_QUEUE_CAPACITY: usize = 256;
@@ -132,6 +132,15 @@ impl PeerService for Service {
                 }
                 let _ = self.router_requests.send(RouterRequest::MayExit);
                 PeerResponse::Done
+            }
+            PeerRequest::Call(name, body) if name == rpc::READINESS_CALL => {
+                let faults = match serde_json::from_value(body) {
+                    Ok(request) => readiness::handle_request(self, request).await,
+                    Err(error) => Err(error.to_string()),
+                };
+                faults.map_or_else(PeerResponse::Refused, |it| {
+                    PeerResponse::Json(serde_json::json!(it))
+                })
             }
             PeerRequest::Call(name, body) => match PeerCall::read(&name, body) {
                 Ok(call) => self.handle_peer_call(from, call).await,
@@ -348,6 +357,12 @@ impl Service {
             )),
             (None, AdminRequest::Call(name, body)) if name == rpc::WEB_SESSION_CALL => {
                 self.handle_web_session(&caller, body).await
+            }
+            (None, AdminRequest::Call(name, body)) if name == rpc::READINESS_CALL => {
+                let request = serde_json::from_value(body);
+                let request = request.map_err(|error| (CrmExit::USAGE, error.to_string()))?;
+                let response = readiness::broadcast(self, &request).await;
+                Ok(AdminResponse::Json(serde_json::json!(response)))
             }
             (None, AdminRequest::Call(name, body)) => {
                 let call = AdminCall::read(&name, body);

@@ -272,6 +272,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         forwarded_inbox,
     );
     supervisor.spawn("the service for remote nodes", for_remotes);
+    // Not supervised: a failed check must not end the daemon.
+    tokio::spawn(super::readiness::run_loop(Arc::clone(&service)));
     let join_handler = Some(JoinHandler::new(&paths, config.cluster)?);
     let for_peers = Arc::clone(&service) as Arc<dyn rpc::PeerService>;
     let _peer_listener = rpc::serve_peers(

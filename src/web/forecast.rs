@@ -1,6 +1,6 @@
 //! Forecast of the effect of losing any single node. Simulating the loss of each node is expensive,
 //! so only the leader's web process computes the forecast. It does so at a limited rate, and only
-//! after the configuration or the set of online nodes changes.
+//! after the CIB or the number of reachable peers changes.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const SLOW_INTERVAL_MS: u64 = 3_600_000;
 /// The latest forecast and its inputs.
 #[derive(Debug, Default)]
 pub(super) struct ForecastMetrics {
-    /// Inputs of the latest forecast: the configuration version and the online nodes.
+    /// Inputs of the latest forecast: the CIB version and the number of reachable peers.
     inputs: String,
     started: Option<Mono>,
     is_slow: bool,
@@ -33,19 +33,8 @@ impl ForecastMetrics {
             *self = Self::default();
             return false;
         }
-        let version = cib.version();
-        let states = cib
-            .status()
-            .into_iter()
-            .flat_map(|status| status.children());
-        let online = states.filter(|state| state.get("join") == Some("member"));
-        let online: Vec<&str> = online.filter_map(|state| state.get("uname")).collect();
-        let inputs = format!(
-            "{}.{} {}",
-            version.admin_epoch,
-            version.epoch,
-            online.join(" ")
-        );
+        let reached = status.paths.iter().filter(|(_, path)| path.is_some());
+        let inputs = format!("{} {}", cib.version(), reached.count());
         let pause_ms = if self.is_slow {
             SLOW_INTERVAL_MS
         } else {

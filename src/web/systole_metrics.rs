@@ -11,6 +11,7 @@ use crate::clock;
 use crate::counts::{MetricFamily, MetricKind};
 use crate::rpc::{ClusterStatus, PathState};
 use systole_admin::analysis::degraded::degraded_nodes;
+use systole_admin::analysis::readiness::current_faults;
 use systole_admin::analysis::service::services;
 use systole_admin::ops::facts::facts_of;
 use systole_admin::show;
@@ -45,8 +46,14 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
         "systole_node_degraded",
         "Whether a node sends heartbeats but makes no progress, by cause.",
     );
-    let degraded_nodes = degraded_nodes(cib, &facts);
+    let mut readiness = MetricFamily::gauge(
+        "systole_readiness_faults",
+        "Number of faults that a node's readiness checks have found.",
+    );
+    let (degraded_nodes, faults) = (degraded_nodes(cib, &facts), current_faults(cib));
     for node in show::protections(cib, &facts) {
+        let own = faults.iter().filter(|it| it.nodes.contains(&node.node));
+        readiness.add(&[("node", &node.node)], own.count() as f64);
         let found = degraded_nodes.iter().find(|it| it.name == node.node);
         for cause in ["disk", "unreachable"] {
             let labels = [("cause", cause), ("node", node.node.as_str())];
@@ -75,7 +82,7 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
     )
     .with(&[("lifetime", "limited")], limited as f64)
     .with(&[("lifetime", "forever")], (moves.len() - limited) as f64);
-    let mut families = vec![states, protection, degraded, devices, moves];
+    let mut families = vec![states, protection, degraded, readiness, devices, moves];
     families.extend(load_balancer_metrics::build_families(
         &show::service_states::LoadBalancerStates::all(&facts),
     ));

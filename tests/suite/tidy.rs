@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 40] = [
+const ORDER: [&str; 41] = [
     "seeded",
     "terms",
     "xml",
@@ -44,6 +44,7 @@ const ORDER: [&str; 40] = [
     "node",
     "progress",
     "rpc",
+    "readiness",
     // Each crate's deprecated method names: they may use any module, and no module uses them.
     "released",
 ];

@@ -15,6 +15,7 @@ pub mod pair;
 pub(crate) mod pending_ops;
 pub mod problems;
 pub mod quorum;
+pub mod readiness;
 pub mod service;
 pub mod takeover;
 pub mod validate;

@@ -5,7 +5,7 @@ use super::{
     degraded,
     explain::{self, ExplainContext},
     fencing_attempts::FencingAttempts,
-    pending_ops,
+    pending_ops, readiness,
     service::pending_state,
 };
 use crate::{
@@ -48,7 +48,7 @@ fn quorum_problem(cluster: &ClusterStatus) -> Option<&'static str> {
     )
 }
 
-/// Returns all problems: cluster first, then nodes, then resources.
+/// Returns all problems: cluster first, then nodes, then resources, then latent faults.
 pub fn find_problems(
     cib: &Cib,
     facts: &Facts,
@@ -116,6 +116,16 @@ pub fn find_problems(
             slow_operation_problem(facts, rsc).or_else(|| leftover_problem(facts, rsc))
         }));
     }
+    // Without quorum, the record may be outdated.
+    let faults = readiness::current_faults(cib)
+        .into_iter()
+        .filter(|_| cluster.is_none_or(|it| it.quorate));
+    found.extend(faults.map(|it| ClusterProblem {
+        what: format!("node {}", it.nodes[0]),
+        why: it.text,
+        is_sentence: true,
+        look: "crm doctor".into(),
+    }));
     found
 }
 

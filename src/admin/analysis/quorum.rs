@@ -1,14 +1,24 @@
 //! Determines whether quorum survives the loss of some nodes.
 
+use systole_cluster::degradation::Degradation;
+use systole_cluster::readiness::{FaultKind, recorded_faults};
+
 use crate::{policy::facts::Facts, rpc::ClusterStatus};
 
 /// The voters and their availability.
+#[derive(Default)]
 pub struct VoterAvailability {
     /// Each voter's name and whether it is online.
     voters: Vec<(String, bool)>,
     /// Whether fencing is available. In a cluster with two voters, one voter may continue alone
     /// after fencing the other.
     fencing: bool,
+    /// Whether two-node mode is on.
+    is_two_node: bool,
+    /// Online voters whose vote would not count in an election.
+    unfit: Vec<String>,
+    /// Pairs of nodes between which requests do not get through.
+    broken_links: Vec<[String; 2]>,
 }
 
 impl VoterAvailability {
@@ -24,11 +34,31 @@ impl VoterAvailability {
             )
         };
         let voters = cluster.into_iter().flat_map(|cluster| {
-            let voters = cluster.members.iter().filter(|it| it.role.votes());
+            let voters =
+                cluster
+                    .members
+                    .iter()
+                    .filter(|it| match cluster.more["voters"].as_array() {
+                        Some(ids) => ids.iter().any(|id| *id == it.id.0),
+                        None => it.role.votes(),
+                    });
             voters.map(move |it| (it.name.to_string(), online(cluster, it)))
         });
+        let states = facts.status().into_iter().flat_map(|it| it.children());
+        let degraded = states.filter(|it| Degradation::read(it).is_some());
+        let leaving = facts.nodes.iter().filter(|it| it.shutdown);
+        let links = recorded_faults(facts.status())
+            .into_iter()
+            .filter(|(_, it)| it.kind == FaultKind::Link);
         VoterAvailability {
             voters: voters.collect(),
+            is_two_node: cluster.is_some_and(|it| it.more["two_node"]["on"] != false),
+            unfit: degraded
+                .filter_map(|it| it.get("uname"))
+                .chain(leaving.map(|it| it.name.as_str()))
+                .map(str::to_owned)
+                .collect(),
+            broken_links: links.map(|(node, it)| [node, it.subject]).collect(),
             fencing: facts.options.fencing_enabled && facts.fence_device_known,
         }
     }
@@ -41,16 +71,31 @@ impl VoterAvailability {
 
     /// Whether the cluster has quorum without these nodes; `None` when working on a file.
     pub fn quorate_without(&self, lost: &[String]) -> Option<bool> {
-        if self.voters.is_empty() {
-            return None;
-        }
-        let left = self
+        self.has_majority(lost, self.is_two_node && self.fencing)
+    }
+
+    /// Whether the cluster has quorum after a clean shutdown of these nodes.
+    pub(crate) fn quorate_after_shutdown(&self, leaving: &[String]) -> Option<bool> {
+        self.has_majority(leaving, self.is_two_node)
+    }
+
+    fn has_majority(&self, lost: &[String], may_continue_alone: bool) -> Option<bool> {
+        let fit = self
             .voters
             .iter()
-            .filter(|(name, online)| *online && !lost.contains(name))
-            .count();
-        let all = self.voters.len();
-        Some(2 * left > all || (all == 2 && left == 1 && self.fencing))
+            .filter(|(name, online)| *online && !lost.contains(name) && !self.unfit.contains(name));
+        let is_cut = |a: &String, b: &String| {
+            a != b
+                && self
+                    .broken_links
+                    .iter()
+                    .any(|it| it.contains(a) && it.contains(b))
+        };
+        let votes = fit
+            .clone()
+            .map(|(candidate, _)| fit.clone().filter(|(it, _)| !is_cut(candidate, it)).count());
+        let (left, all) = (votes.max().unwrap_or(0), self.voters.len());
+        (all > 0).then_some(2 * left > all || (all == 2 && left == 1 && may_continue_alone))
     }
 }
 
@@ -66,6 +111,8 @@ mod tests {
                 .map(|(name, online)| ((*name).to_owned(), *online))
                 .collect(),
             fencing,
+            is_two_node: true,
+            ..VoterAvailability::default()
         };
         let lost = |names: &[&str]| -> Vec<String> {
             names.iter().map(|name| (*name).to_owned()).collect()
@@ -77,6 +124,12 @@ mod tests {
         let one_down = votes(&[("n1", true), ("n2", false), ("n3", true)], true);
         assert_eq!(one_down.quorate_without(&[]), Some(true));
         assert_eq!(one_down.quorate_without(&lost(&["n1"])), Some(false));
+        let mut cut = votes(&three, true);
+        cut.broken_links.push(["n1".into(), "n3".into()]);
+        assert_eq!(cut.quorate_without(&lost(&["n1"])), Some(true));
+        assert_eq!(cut.quorate_without(&lost(&["n2"])), Some(false));
+        cut.unfit.push("n3".into());
+        assert_eq!(cut.quorate_without(&lost(&["n1"])), Some(false));
         let two = [("n1", true), ("n2", true)];
         assert_eq!(
             votes(&two, true).quorate_without(&lost(&["n1"])),

@@ -25,6 +25,7 @@ pub mod moves;
 pub mod node;
 pub mod object;
 pub mod plan;
+pub mod readiness;
 pub mod resource;
 pub mod restart;
 pub mod run_agent;

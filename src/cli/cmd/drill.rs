@@ -31,6 +31,9 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
                 .with_hint("crm drill --node NODE, --site SITE, or --all-single-failures"));
         }
     };
+    for warning in crate::ops::readiness::refresh(&mut *shell.access) {
+        shell.warn(&warning);
+    }
     let cib = shell.access.deciding()?;
     let results = simulate(&mut *shell.access, &cib, &scenario)?;
     let facts = facts_of(&cib);

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     access,
-    analysis::{pair, problems, service, takeover},
+    analysis::{pair, problems, readiness, service, takeover},
     args::{StatusArgs, StatusKeyword},
     cib::Cib,
     clock,
@@ -190,6 +190,13 @@ pub(crate) fn format_status(
     } else {
         fencing.pending(&display)
     });
+    let losses = cluster
+        .into_iter()
+        .flat_map(|it| readiness::describe_losses(cib, facts, it));
+    let losses: Vec<_> = losses.map(PageEntry::Item).collect();
+    lists.push(
+        (!losses.is_empty()).then(|| PageEntry::List("Not Ready for Failover".into(), losses)),
+    );
     for list in lists.into_iter().flatten() {
         page.ensure_blank_line();
         page.entry(0, &list);

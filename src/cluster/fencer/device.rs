@@ -76,6 +76,11 @@ impl Device {
             || self.host_map().keys().any(same)
     }
 
+    /// Whether the configuration leaves it open that the device fences the node.
+    pub(crate) fn may_fence(&self, target: &str) -> bool {
+        self.host_check(None) != Some(HostCheck::StaticList) || self.has_host(target)
+    }
+
     /// Returns the nodes in the host list and host map.
     pub fn fixed_targets(&self) -> Vec<String> {
         let mut names = parse_host_list(self.param("pcmk_host_list").unwrap_or_default());

@@ -23,10 +23,11 @@ mod device;
 mod history;
 mod race;
 mod sbd_check;
-mod topology;
+pub(crate) mod topology;
 mod watchdog;
 
 pub mod agent;
+pub(crate) mod device_test;
 pub mod driver;
 
 pub use machine::Machine;

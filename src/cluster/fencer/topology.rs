@@ -13,7 +13,7 @@ use super::types::{Action, Capability, Level, LevelTarget};
 pub(super) type NodeAttributes = BTreeMap<NodeName, BTreeMap<String, String>>;
 
 /// Returns a node's levels in ascending order, or an empty list if it has none.
-pub(super) fn levels_for(
+pub(crate) fn levels_for(
     target: &NodeName,
     levels: &[Level],
     attributes: &NodeAttributes,

@@ -58,7 +58,7 @@ pub(crate) fn fencer_config_event(
 }
 
 /// The devices that a node may use.
-fn usable_devices(
+pub(crate) fn usable_devices(
     cib: &Cib,
     node: &NodeName,
     input: &policy::Input,

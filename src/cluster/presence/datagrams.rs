@@ -21,6 +21,7 @@ use tokio::task::AbortHandle;
 use super::codec::{LeaseFrame, LeaseRequest, LeaseResponse};
 use super::driver::Tls;
 use super::types::Event;
+use crate::link::{ECHO_REPLY, ECHO_REQUEST};
 use crate::terms::NodeId;
 
 /// How long an unused session remains valid after its TLS connection closes. After a longer outage,
@@ -173,6 +174,10 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
         let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
             continue;
         };
+        if buffer[..length] == *ECHO_REQUEST {
+            let _ = socket.try_send_to(ECHO_REPLY, from);
+            continue;
+        }
         let request = SESSIONS.with_borrow_mut(|sessions| {
             let session = sessions.get_mut(buffer[..length].first_chunk()?)?;
             let request: LeaseRequest = session.cipher.open(&mut buffer[..length])?;

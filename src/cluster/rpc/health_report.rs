@@ -9,6 +9,9 @@ use super::PathStatus;
 /// The name of the call that returns a health report, for both peers and tools.
 pub const HEALTH_REPORT_CALL: &str = "checkup";
 
+/// The name of the call that runs readiness checks, for both peers and tools.
+pub const READINESS_CALL: &str = "readiness";
+
 /// Duration of a disk write, in milliseconds, after which the disk is considered hung.
 pub const DISK_HANGS_MS: u64 = 1_000;
 

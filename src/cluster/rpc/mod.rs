@@ -52,6 +52,7 @@ pub use common::{CommonAdminHandler, make_token};
 pub use container_enrollment::{EnrollmentParams, introduce, wait_for_enrollment};
 pub use health_report::{
     DISK_FULL_MIB, DISK_HANGS_MS, HEALTH_REPORT_CALL, HealthReportRequest, NodeHealthReport,
+    READINESS_CALL,
 };
 pub use impersonation::{ImpersonatedRequest, UserCredential};
 #[doc(hidden)]

@@ -64,6 +64,13 @@ groups:
         annotations:
           summary: 'if {{ $labels.node }} is lost, its resources cannot be recovered'
           runbook: 'crm status full shows what is missing, under Protection of Nodes'
+      - alert: SystoleNotReady
+        expr: max by (job, node) (systole_readiness_faults) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.node }} has found a fault that may prevent a failover'
+          runbook: 'crm doctor names the cause and the remedy'
       - alert: SystoleNextLossHurts
         expr: min by (job, resource) (systole_survives_one_loss) == 0
         for: 15m

@@ -387,6 +387,12 @@ fn check_single_node_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
     let policy_input = crate::clock::input_at(input.now_s);
     let mut found = Vec::new();
     for node in all {
+        if facts
+            .node_by_name(&node)
+            .is_some_and(|it| !facts.nodes[it].online)
+        {
+            continue;
+        }
         let lost = vec![node.clone()];
         let failure = forecast::FailureScenario {
             quorate: votes.quorate_without(&lost),
@@ -397,13 +403,13 @@ fn check_single_node_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
         else {
             continue;
         };
-        let lost: Vec<&str> = result.lost_resources().collect();
-        if !lost.is_empty() {
+        let (lost, causes): (Vec<_>, Vec<_>) = result.losses().unzip();
+        if let Some(cause) = causes.first() {
             found.push(Finding {
                 severity: Severity::Danger,
                 kind: "single-point",
                 object: node.clone(),
-                what: format!("without {node}, {} would be lost", lost.join(", ")),
+                what: format!("without {node}, {} would be lost: {cause}", lost.join(", ")),
                 why: "Single point of failure.",
                 command: format!("crm drill --node {node}"),
             });

@@ -109,7 +109,7 @@ async fn inspect(cib: &Cib, node: &str, agent_path: &str) -> Problems {
 /// installed. The list is empty for other agents. `agent` is the provider (or class) and the type.
 ///
 /// The agent's probe cannot replace this table: most agents report a missing program as "stopped".
-fn required_program<'a>(
+pub fn required_program<'a>(
     agent: (&str, &str),
     param: impl Fn(&str) -> Option<&'a str>,
 ) -> Vec<String> {
@@ -156,7 +156,7 @@ fn required_program<'a>(
 
 /// Whether location constraints that name nodes keep the resource off `node`, as on a node that
 /// only provides quorum. Constraints with rules are not evaluated.
-fn is_banned(cib: &Cib, facts: &Facts, rsc: RscIdx, node: &str) -> bool {
+pub(super) fn is_banned(cib: &Cib, facts: &Facts, rsc: RscIdx, node: &str) -> bool {
     let ancestors = std::iter::successors(Some(rsc), |it| facts.rscs[*it].parent);
     let ids: Vec<&str> = ancestors.map(|it| facts.rscs[it].xml_id.as_str()).collect();
     let constraints = cib.section("constraints").into_iter();
@@ -209,7 +209,7 @@ fn may_be_banned(cib: &Cib, facts: &Facts, rsc: RscIdx, node: &str) -> bool {
 }
 
 /// Returns the executable file that a shell with this `PATH` would run for `program`.
-fn find_program(program: &str, search_path: &str) -> Option<PathBuf> {
+pub fn find_program(program: &str, search_path: &str) -> Option<PathBuf> {
     // Joining an absolute path replaces the directory.
     let mut candidates = search_path
         .split(':')

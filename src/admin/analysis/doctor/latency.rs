@@ -1,6 +1,6 @@
 //! Checks for slow disks and slow links, which the cluster tolerates but which delay every failover.
 
-use super::{DoctorInput, Finding, Severity};
+use super::{Finding, Severity};
 use crate::{rpc::NodeHealthReport, terms::span};
 
 /// The entry in the agent list of a health report request that asks a node how many milliseconds
@@ -10,10 +10,9 @@ pub const DISK_SYNC_KEY: &str = "disk-sync-ms";
 /// From this duration of a write or round trip on, a failover takes seconds longer.
 const SLOW_MS: u64 = 300;
 
-/// Returns all findings of this module.
-pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
-    let of_node = |node| [check_disk(node), check_links(node)];
-    input.nodes.iter().flat_map(of_node).flatten().collect()
+/// Returns the findings for one node.
+pub(super) fn findings(node: &NodeHealthReport) -> impl Iterator<Item = Finding> {
+    check_disk(node).into_iter().chain(check_links(node))
 }
 
 fn check_disk(node: &NodeHealthReport) -> Option<Finding> {

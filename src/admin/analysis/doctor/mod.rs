@@ -15,6 +15,7 @@ pub(crate) mod packages;
 mod pair;
 mod prerequisites;
 mod present_faults;
+mod readiness;
 mod sbd;
 pub mod settings;
 mod stop_budgets;
@@ -76,18 +77,40 @@ pub struct DoctorInput<'a> {
 /// Runs all checks and returns the findings, most severe first.
 pub fn run_all_checks(input: &DoctorInput<'_>) -> Vec<Finding> {
     let mut found = present_faults::findings(input);
+    found.extend(readiness::findings(input));
     found.extend(config::findings(input));
     found.extend(watchdog::findings(input));
     found.extend(stop_budgets::findings(input));
     found.extend(nodes::findings(input));
-    found.extend(latency::findings(input));
+    found.extend(
+        input
+            .nodes
+            .iter()
+            .flat_map(|it| host_findings(it, input.now_s)),
+    );
     found.extend(prerequisites::findings(input));
     found.extend(sbd::findings(input));
-    found.extend(settings::findings(input));
+
     found.extend(load_balancer::findings(input));
     found.extend(pair::findings(input));
     found.sort_by_key(|it| it.severity);
     found
+}
+
+/// Returns the findings that need only one node's report.
+pub fn host_findings(node: &NodeHealthReport, now_s: i64) -> Vec<Finding> {
+    let mut found = nodes::check_node_report(node, now_s);
+    found.extend(latency::findings(node));
+    found.extend(settings::finding(node));
+    found
+}
+
+/// Returns the request for the report that [`host_findings`] needs.
+pub fn host_report_request() -> HealthReportRequest {
+    HealthReportRequest {
+        agents: vec![latency::DISK_SYNC_KEY.into(), settings::SETTINGS_KEY.into()],
+        ..HealthReportRequest::default()
+    }
 }
 
 /// Builds the request sent to each node, listing the agents and host names to check.
@@ -99,8 +122,7 @@ pub fn health_report_request(facts: &Facts, cluster: &ClusterStatus) -> HealthRe
     if !agents.is_empty() {
         agents.push(prerequisites::REPORT_KEY.to_owned());
     }
-    agents.push(latency::DISK_SYNC_KEY.to_owned());
-    agents.push(settings::SETTINGS_KEY.to_owned());
+    agents.extend(host_report_request().agents);
     let names = cluster.members.iter().map(|it| it.name.to_string());
     HealthReportRequest {
         agents,

@@ -34,11 +34,8 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
     for node in &reports {
         found.extend(check_lost_paths(input, node));
     }
-    for node in input.nodes {
-        found.extend(check_node_report(input, node));
-    }
     found.extend(check_host_names(&reports));
-    found.extend(check_agents(&reports));
+    found.extend(check_agents(input, &reports));
     found.extend(check_node_differences(&reports));
     found
 }
@@ -98,7 +95,10 @@ fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
             "If it fails, the other nodes lose quorum and stop.",
         ),
         2 => (
-            Severity::Warning,
+            match cluster.more["two_node"]["on"] == true {
+                true => Severity::Note,
+                false => Severity::Warning,
+            },
             "the cluster has only two voters".to_owned(),
             "If either voter is lost, the majority is lost. The survivor continues only after \
              fencing its peer.",
@@ -205,7 +205,7 @@ fn check_lost_paths(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fin
 }
 
 /// Checks the report of a single node.
-fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Finding> {
+pub(super) fn check_node_report(node: &NodeHealthReport, now_s: i64) -> Vec<Finding> {
     let name = &node.name;
     let finding = |severity, kind, what: String, why, command: String| Finding {
         severity,
@@ -290,9 +290,9 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
     }
     if let Some(end) = node
         .certificate_until_s
-        .filter(|end| *end - input.now_s < CERT_EXPIRY_WARNING_S)
+        .filter(|end| *end - now_s < CERT_EXPIRY_WARNING_S)
     {
-        let is_expired = end <= input.now_s;
+        let is_expired = end <= now_s;
         found.push(finding(
             if is_expired {
                 Severity::Danger
@@ -314,12 +314,27 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
     found
 }
 
+/// False for a witness, and for a node from which every resource with this agent is banned.
+fn needs_agent(input: &DoctorInput<'_>, node: &str, agent: &str) -> bool {
+    let mut members = input.cluster.iter().flat_map(|it| &it.members);
+    let all = input.facts.rscs.enumerate();
+    let mut users = all
+        .filter(|(_, it)| super::agent_file_name(it).as_deref() == Some(agent))
+        .peekable();
+    let is_banned = users.peek().is_some()
+        && users.all(|(rsc, _)| super::inspection::is_banned(input.cib, input.facts, rsc, node));
+    !is_banned && !members.any(|it| it.name.as_str() == node && !it.role.runs_resources())
+}
+
 /// Reports agents that are missing on some nodes or differ between nodes.
-fn check_agents(reports: &[&NodeHealthReport]) -> Vec<Finding> {
+fn check_agents(input: &DoctorInput<'_>, reports: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut by_agent: BTreeMap<&str, BTreeMap<Option<&str>, Vec<&str>>> = BTreeMap::new();
     for node in reports {
         let is_agent = |name: &str| ![REPORT_KEY, DISK_SYNC_KEY, SETTINGS_KEY].contains(&name);
         for (agent, digest) in node.agents.iter().filter(|(name, _)| is_agent(name)) {
+            if digest.is_none() && !needs_agent(input, &node.name, agent) {
+                continue;
+            }
             let nodes = by_agent.entry(agent).or_default();
             nodes.entry(digest.as_deref()).or_default().push(&node.name);
         }

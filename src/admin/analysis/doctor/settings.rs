@@ -1,25 +1,21 @@
 //! Reports mistakes in the nodes' settings files.
 
-use super::{DoctorInput, Finding, Severity};
+use super::{Finding, Severity};
+use crate::rpc::NodeHealthReport;
 
 /// The entry in the agent list of a health report request that asks a node to check its settings.
 /// The node returns the first mistake in place of a digest. An earlier release returns nothing.
 pub const SETTINGS_KEY: &str = "settings";
 
-pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
-    let found = input.nodes.iter().filter_map(|node| {
-        let (name, problem) = (&node.name, node.agents.get(SETTINGS_KEY)?.as_ref()?);
-        Some(Finding {
-            severity: Severity::Warning,
-            kind: "settings",
-            object: name.clone(),
-            what: format!("the settings of {name} are invalid: {problem}"),
-            why: "Reloads and upgrades of the daemon are refused. After a crash or a reboot, it \
+pub(super) fn finding(node: &NodeHealthReport) -> Option<Finding> {
+    let (name, problem) = (&node.name, node.agents.get(SETTINGS_KEY)?.as_ref()?);
+    Some(Finding {
+        severity: Severity::Warning,
+        kind: "settings",
+        object: name.clone(),
+        what: format!("the settings of {name} are invalid: {problem}"),
+        why: "Reloads and upgrades of the daemon are refused. After a crash or a reboot, it \
                   uses the last good settings.",
-            command: format!(
-                "systole check-settings      (on {name}; correct the file, then reload)"
-            ),
-        })
-    });
-    found.collect()
+        command: format!("systole check-settings      (on {name}; correct the file, then reload)"),
+    })
 }

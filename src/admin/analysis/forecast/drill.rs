@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use super::{
     converge::{PlacementMap, SimulationRun, simulate_until_stable},
     durations::OperationDurations,
+    latent_faults::{self, FaultBans},
     outage::{Interruption, interruptions_after},
 };
 use crate::{
@@ -100,8 +101,20 @@ pub struct DrillResult {
 impl DrillResult {
     /// Returns the lost resources.
     pub fn lost_resources(&self) -> impl Iterator<Item = &str> {
-        let lost = self.fates.iter().filter(|(_, outcome)| outcome.is_lost());
-        lost.map(|(rsc, _)| rsc.as_str())
+        self.losses().map(|(rsc, _)| rsc)
+    }
+
+    /// Returns the lost resources, each with the cause.
+    pub fn losses(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.fates
+            .iter()
+            .filter_map(|(rsc, outcome)| match outcome {
+                DrillOutcome::Lost { why } => Some((rsc.as_str(), why.as_str())),
+                DrillOutcome::Unpromoted { .. } => {
+                    Some((rsc.as_str(), "no instance can be promoted"))
+                }
+                _ => None,
+            })
     }
 }
 
@@ -131,9 +144,14 @@ pub fn simulate_failure(
     let fences = before.options.fencing_enabled
         && (before.fence_device_known || failure.quorate != Some(false));
     let unfenced = before.options.fencing_enabled && !fences;
-    let unfenced = unfenced.then(|| without_fencing(cib));
-    let cib = unfenced.as_ref().unwrap_or(cib);
-    let mut working_cib = WorkingCib::new(cib, input.now_s);
+    let mut faulty = if unfenced {
+        without_fencing(cib)
+    } else {
+        cib.clone()
+    };
+    let bans = FaultBans::new(&before);
+    bans.add_to(&mut faulty);
+    let mut working_cib = WorkingCib::new(&faulty, input.now_s);
     working_cib.set("dc-uuid", coordinator);
     for node in &failure.nodes {
         if fences {
@@ -153,18 +171,56 @@ pub fn simulate_failure(
         .iter()
         .filter(|(rsc, nodes)| !nodes.is_empty() && !super::converge::is_orphan(&before, rsc))
         .map(|(rsc, nodes)| (rsc.clone(), resource_outcome(rsc, nodes, &run, failure)));
+    let mut fates: Vec<_> = outcomes.collect();
+    let obstacle = fences
+        .then(|| latent_faults::fencing_obstacle(cib, &before, &failure.nodes, &input))
+        .flatten();
+    let no_quorum = (failure.quorate == Some(false))
+        .then(|| latent_faults::quorum_obstacle(cib, &before, &failure.nodes))
+        .flatten();
+    let mut interruptions =
+        interruptions_after(&failure.nodes, &placement, &run.rounds, &durations);
+    for (rsc, fate) in &mut fates {
+        match (&mut *fate, &obstacle) {
+            (DrillOutcome::Lost { why }, _) => {
+                bans.translate(why);
+                why.extend(no_quorum.iter().map(|it| format!(" ({it})")));
+            }
+            (DrillOutcome::Moves { .. } | DrillOutcome::Promotes { .. }, Some((node, why)))
+                if latent_faults::awaits_fencing(cib, &before, rsc, node) =>
+            {
+                let why = format!("{node} cannot be fenced: {why}");
+                *fate = DrillOutcome::Lost { why };
+                interruptions
+                    .iter_mut()
+                    .filter(|it| it.rsc == *rsc)
+                    .for_each(|it| it.ms = None);
+            }
+            _ => {}
+        }
+    }
+    // A fence device is no service, and need not run to be used.
+    let is_device = |id: &str| {
+        before
+            .rscs
+            .iter()
+            .any(|it| it.xml_id.as_str() == id && it.flags.fence_device)
+    };
+    fates.retain(|(rsc, fate)| !fate.is_lost() || !is_device(rsc));
+    let mut fenced = fenced_nodes(&run);
+    fenced.retain(|it| obstacle.as_ref().is_none_or(|(node, _)| node != it));
     Ok(DrillResult {
         failure: failure.clone(),
-        fates: outcomes.collect(),
-        interruptions: interruptions_after(&failure.nodes, &placement, &run.rounds, &durations),
-        fenced: fenced_nodes(&run),
+        fates,
+        interruptions,
+        fenced,
         capacity: remaining_capacity(&run.last),
         waits: Default::default(),
     })
 }
 
 /// Returns a copy of the CIB with fencing disabled.
-fn without_fencing(cib: &Element) -> Element {
+pub(crate) fn without_fencing(cib: &Element) -> Element {
     const NAMES: [&str; 2] = ["fencing-enabled", "stonith-enabled"];
     let mut cib = cib.clone();
     let options = cib.child_or_new("configuration").child_or_new("crm_config");

@@ -11,12 +11,14 @@ mod drill_text;
 mod durations;
 mod failover;
 mod guard_rails;
+mod latent_faults;
 mod objects;
 mod outage;
 mod single_point;
 mod text;
 
 pub use converge::{PlacementMap, SimulatedTransition, current_placement, simulate_until_stable};
+pub(crate) use drill::without_fencing;
 pub use drill::{DrillOutcome, DrillResult, FailureScenario, simulate_failure};
 pub use drill_text::{downtime_suffix, join_names, outcome_text};
 pub(crate) use guard_rails::ChangeWarning;

@@ -9,6 +9,7 @@ mod adoption;
 mod bus;
 mod cgroup;
 mod drop_in;
+pub(crate) mod inspection;
 mod state_changes;
 
 use std::future::Future;

@@ -52,6 +52,8 @@ impl Scope {
             | AdminRequest::Rotate { .. }
             | AdminRequest::TwoNode { .. }
             | AdminRequest::Shutdown => None,
+            // It runs agents with the caller's parameters, as a write can.
+            AdminRequest::Call(name, _) if name == crate::rpc::READINESS_CALL => Some(Self::Write),
             AdminRequest::Call(name, body) => {
                 Self::required_for_call(&AdminCall::read(name, body.clone()).ok()?)
             }

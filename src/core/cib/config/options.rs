@@ -538,6 +538,14 @@ pub const OPTIONS: &[ClusterOption] = &[
          rejects the configuration, if quorum would be lost, or if the resource has had a node fenced \
          and has not run since. With false, every failed stop leads to fencing, as in Pacemaker",
     ),
+    option(
+        "readiness-interval",
+        Duration,
+        "5min",
+        Systole,
+        "How often standby nodes have agents validate their resources, and test the fence devices. \
+         With 0, that happens only for `crm doctor`, drills and changes",
+    ),
     without_default(option(
         "level-limit",
         Kind::Count,

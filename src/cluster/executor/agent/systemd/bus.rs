@@ -43,6 +43,8 @@ pub(super) trait Unit {
     #[zbus(property(emits_changed_signal = "false"))]
     fn load_state(&self) -> zbus::Result<String>;
     #[zbus(property(emits_changed_signal = "false"))]
+    fn unit_file_state(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
     fn condition_result(&self) -> zbus::Result<bool>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn job(&self) -> zbus::Result<(u32, OwnedObjectPath)>;
@@ -55,7 +57,16 @@ pub(super) trait Unit {
 trait Service {
     #[zbus(property(emits_changed_signal = "false"))]
     fn control_group(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn exec_start(&self) -> zbus::Result<Vec<ExecCommand>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn root_directory(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn root_image(&self) -> zbus::Result<String>;
 }
+
+/// A program, its arguments, whether its failure is ignored, and details of its last run.
+type ExecCommand = (String, Vec<String>, bool, u64, u64, u64, u64, u32, i32, i32);
 
 impl UnitProxy<'_> {
     /// Whether a job for the unit is queued or running.
@@ -65,10 +76,26 @@ impl UnitProxy<'_> {
 
     /// Returns the cgroup of a service, relative to the root of the hierarchy.
     pub(super) async fn control_group(&self) -> zbus::Result<String> {
+        self.service().await?.control_group().await
+    }
+
+    /// Returns the programs of the host's file system without which a service cannot start.
+    pub(super) async fn start_programs(&self) -> zbus::Result<Vec<String>> {
+        let service = self.service().await?;
+        let is_on_host =
+            service.root_directory().await?.is_empty() && service.root_image().await?.is_empty();
+        let commands = service.exec_start().await?.into_iter();
+        Ok(commands
+            .filter(|it| is_on_host && !it.2)
+            .map(|it| it.0)
+            .collect())
+    }
+
+    async fn service(&self) -> zbus::Result<ServiceProxy<'_>> {
         let service = ServiceProxy::builder(self.inner().connection())
             .path(self.inner().path())?
             .cache_properties(CacheProperties::No);
-        service.build().await?.control_group().await
+        service.build().await
     }
 }
 

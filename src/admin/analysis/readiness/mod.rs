@@ -1,0 +1,15 @@
+//! Failover readiness: what each node has to check, and what the recorded faults mean.
+//!
+//! Inputs: the CIB with the nodes' recorded faults, and the cluster status.
+//! Outputs: the resources to check on a node; descriptions of faults and of failovers that would fail.
+//! Side effects: none.
+
+mod candidates;
+mod faults;
+#[cfg(test)]
+mod tests;
+mod verdict;
+
+pub use candidates::{Candidate, Dependency, candidates};
+pub use faults::{FaultSummary, current_faults, summarize_faults};
+pub use verdict::{describe_losses, shutdown_risk};

@@ -1,0 +1,97 @@
+//! The services that the loss or shutdown of a node would leave down.
+
+use super::faults::list;
+use crate::{
+    access::{Access, missing_sections},
+    analysis::{
+        forecast::{
+            DrillResult, FailureScenario, drill_each_node, simulate_failure, without_fencing,
+        },
+        quorum::VoterAvailability,
+    },
+    cib::Cib,
+    clock,
+    failure::Failure,
+    ops::facts::facts_of,
+    policy::facts::Facts,
+    rpc::ClusterStatus,
+    terms::CrmExit,
+};
+
+/// Above this product of nodes, nodes and resources, the drills would slow the status down.
+const MAX_DRILL_SIZE: usize = 1_000;
+
+/// Names the managed resources that are lost, with the cause for the first in the configuration.
+/// The later members of a group only follow it.
+fn describe(result: &DrillResult, facts: &Facts) -> Option<String> {
+    let position = |id: &str| {
+        facts
+            .rscs
+            .iter()
+            .position(|it| it.xml_id.as_str() == id && it.flags.managed)
+    };
+    let mut losses: Vec<_> = result
+        .losses()
+        .filter(|(id, _)| position(id).is_some())
+        .collect();
+    losses.sort_by_cached_key(|(id, _)| position(id));
+    let (ids, causes): (Vec<_>, Vec<_>) = losses.into_iter().unzip();
+    Some(format!("{} would be down: {}", list(&ids), causes.first()?))
+}
+
+/// Returns a sentence for each node whose loss the services would not survive.
+pub fn describe_losses(cib: &Cib, facts: &Facts, cluster: &ClusterStatus) -> Vec<String> {
+    let nodes = facts.nodes.len();
+    // During a recovery, the present fault is what matters.
+    let is_calm = cluster.quorate && !facts.nodes.iter().any(|it| it.unclean || it.pending);
+    if nodes < 2
+        || !is_calm
+        || nodes.pow(2) * facts.rscs.len() > MAX_DRILL_SIZE
+        || !missing_sections(cib).is_empty()
+    {
+        return Vec::new();
+    }
+    let results = drill_each_node(cib, Some(cluster)).unwrap_or_default();
+    let sentence = |it: &DrillResult| {
+        Some(format!(
+            "without {}, {}",
+            it.failure.name,
+            describe(it, facts)?
+        ))
+    };
+    results.iter().filter_map(sentence).collect()
+}
+
+/// Returns what a shutdown of the local daemon would cost, or `None` if every service would go on.
+pub fn shutdown_risk(access: &mut dyn Access) -> Result<Option<String>, Failure> {
+    let (cib, cluster) = access.whole()?;
+    let Some(cluster) =
+        cluster.filter(|it| it.quorate && it.members.len() > 1 && it.remote.is_none())
+    else {
+        return Ok(None);
+    };
+    let Some(me) = cluster.members.iter().find(|it| it.id == cluster.me) else {
+        return Ok(None);
+    };
+    let (facts, name) = (facts_of(&cib), me.name.to_string());
+    let mut nodes = vec![name.clone()];
+    let quorate =
+        VoterAvailability::from_status(Some(&cluster), &facts).quorate_after_shutdown(&nodes);
+    // A witness is not a node of the CIB.
+    nodes.retain(|it| facts.node_by_name(it).is_some());
+    let failure = FailureScenario {
+        name,
+        nodes,
+        quorate,
+    };
+    let result = simulate_failure(
+        &without_fencing(cib.root()),
+        &failure,
+        &clock::input_at(facts.now_s),
+    )
+    .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))?;
+    let no_quorum = (quorate == Some(false)).then(|| "the cluster would lose quorum".to_owned());
+    Ok(describe(&result, &facts)
+        .or(no_quorum)
+        .map(|it| format!("without {}, {it}", me.name)))
+}

@@ -1,0 +1,257 @@
+//! Runs this node's readiness checks, periodically and on request, and records their faults.
+
+mod agents;
+mod prerequisites;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use systole_admin::analysis::doctor;
+use systole_cluster::degradation::Degradation;
+use systole_cluster::readiness::{self, Fault, FaultKind, ReadinessRequest, ReadinessResponse};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::cib::{Cib, status::node_state::NodeState};
+use crate::raft::{Level, Member, State};
+use crate::service::Service;
+use crate::xml::{self, Element, Limits};
+use crate::{clock, diagnostics, fencer, incidents, lifecycle};
+use agents::{Inspection, Scope};
+
+const TICK: Duration = Duration::from_secs(5);
+/// Interval of the checks that run no agent. Like `readiness-interval`, it grows with the cluster.
+const QUICK_INTERVAL: Duration = Duration::from_secs(15);
+/// Delay from a start or a change of the resources to the checks that run agents.
+const SETTLE_TIME: Duration = Duration::from_secs(30);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(75);
+/// Someone may be waiting to make an urgent change.
+const VALIDATION_TIMEOUT: Duration = Duration::from_secs(8);
+/// Maximum number of faults in a node's record.
+const MAX_FAULTS: usize = 200;
+
+/// Keeps an older result from overwriting a newer one.
+static CHECKING: Mutex<()> = Mutex::const_new(());
+
+fn is_online(cib: &Cib, member: &Member) -> bool {
+    let state = cib
+        .status()
+        .and_then(|it| it.child_by_id("node_state", &member.id.to_string()));
+    state.is_some_and(|it| NodeState::read(it).is_active())
+}
+
+fn online_members(state: &State) -> impl Iterator<Item = &Member> {
+    let members = state.members.values();
+    members.filter(|it| it.role.runs_resources() && is_online(&state.cib, it))
+}
+
+/// Whether every member knows the checks, and this node can write.
+fn is_available(service: &Service, state: &State) -> bool {
+    state.level() >= Level(lifecycle::LEVEL) && service.presence.snapshot().held
+}
+
+fn is_same(one: &[Fault], other: &[Fault]) -> bool {
+    one.iter().map(Fault::key).eq(other.iter().map(Fault::key))
+}
+
+/// Checks this node for as long as the daemon runs.
+pub(super) async fn run_loop(service: Arc<Service>) {
+    let (mut quick_at, mut full_at) = (Instant::now(), Instant::now());
+    let (mut resources, mut changed_at) = (None, None);
+    // The faults of the previous check, if they included a new one.
+    let mut unconfirmed: Option<Vec<Fault>> = None;
+    loop {
+        sleep(TICK).await;
+        let state = service.raft.local();
+        let is_member = online_members(&state).any(|it| it.id == service.me);
+        if !is_member || !is_available(&service, &state) {
+            continue;
+        }
+        if resources.as_ref() != state.cib.section("resources") {
+            resources = state.cib.section("resources").cloned();
+            changed_at.get_or_insert_with(Instant::now);
+        }
+        let _checking = CHECKING.lock().await;
+        let recorded = readiness::faults_of_node(&service.raft.local().cib, service.me);
+        let interval = clock::effective_options(&state.cib).span_ms("readiness-interval");
+        let scale = interval_scale(&state);
+        let is_full = interval > 0
+            && (full_at.elapsed() / scale >= Duration::from_millis(interval)
+                || changed_at
+                    .is_some_and(|at| !recorded.is_empty() || at.elapsed() / scale >= SETTLE_TIME));
+        let is_due = is_full || quick_at.elapsed() / scale >= QUICK_INTERVAL;
+        if !is_due || (state.members.len() == 1 && recorded.is_empty()) {
+            continue;
+        }
+        let Ok(mut faults) = check(&service, is_full, &recorded).await else {
+            continue;
+        };
+        // A new fault counts once it is found twice in a row.
+        let is_in = |all: &[Fault], fault: &Fault| all.iter().any(|it| it.key() == fault.key());
+        match unconfirmed.take() {
+            Some(first) => faults.retain(|it| is_in(&recorded, it) || is_in(&first, it)),
+            None if faults.iter().all(|it| is_in(&recorded, it)) => {}
+            None => {
+                unconfirmed = Some(faults);
+                continue;
+            }
+        }
+        quick_at = Instant::now();
+        // A failed write is repeated after the next check.
+        if faults != recorded && (is_full || !is_same(&faults, &recorded)) {
+            let _ = record(&service, &recorded, &faults).await;
+        }
+        if is_full {
+            (full_at, changed_at) = (quick_at, None);
+        }
+    }
+}
+
+/// Returns the factor that keeps the checks' share of a processor the same in a large cluster.
+fn interval_scale(state: &State) -> u32 {
+    let resources = state
+        .cib
+        .section("resources")
+        .into_iter()
+        .flat_map(Element::descendants);
+    let primitives = resources.filter(|it| it.is("primitive")).count();
+    u32::try_from(1 + primitives / 100 + state.members.len() / 16).unwrap_or(u32::MAX)
+}
+
+fn inspection(service: &Service, state: &State, scope: Scope) -> Inspection {
+    let fencer = service.fencer.clone();
+    let active = service.executor.status().active;
+    Inspection {
+        cib: state.cib.clone(),
+        scope,
+        agent_env: service.executor.agent_environment().clone(),
+        active: active.iter().map(|it| it.base().to_owned()).collect(),
+        online: online_members(state).map(|it| it.name.clone()).collect(),
+        members: state.members.values().cloned().collect(),
+        is_fencing: Box::new(move || {
+            let is_pending =
+                |state| matches!(state, fencer::State::Querying | fencer::State::Executing);
+            fencer.history().iter().any(|it| is_pending(it.state))
+        }),
+    }
+}
+
+/// Returns this node's faults. Unless `is_full`, those that only agents find stay as `recorded`.
+async fn check(service: &Service, is_full: bool, recorded: &[Fault]) -> Result<Vec<Fault>, String> {
+    let state = service.raft.local();
+    let votes = state
+        .members
+        .get(&service.me)
+        .is_some_and(|it| it.role.votes());
+    let peers = state.members.values().filter(|it| {
+        it.id != service.me
+            && (votes || it.role.votes())
+            && (is_online(&state.cib, it) || !it.role.runs_resources())
+    });
+    let scope = match is_full {
+        true => Scope::Full,
+        false => Scope::Quick(
+            recorded
+                .iter()
+                .filter(|it| it.kind.needs_agent())
+                .cloned()
+                .collect(),
+        ),
+    };
+    let links = join_all(peers.map(|it| readiness::test_peer(&service.raft, it)));
+    let (links, faults) = tokio::join!(links, inspection(service, &state, scope).run());
+    let mut faults = BTreeSet::from_iter(faults?);
+    faults.extend(links.into_iter().flatten());
+    let report = diagnostics::local_report(service, doctor::host_report_request()).await;
+    let findings = doctor::host_findings(&report, clock::wall_s()).into_iter();
+    faults.extend(findings.map(|it| Fault::new(FaultKind::Host, it.kind, &it.what)));
+    let now = service.raft.local();
+    match online_members(&state).eq(online_members(&now)) && is_available(service, &now) {
+        true => Ok(faults.into_iter().take(MAX_FAULTS).collect()),
+        false => Err("a node joined or left during the checks".into()),
+    }
+}
+
+async fn record(service: &Service, before: &[Fault], faults: &[Fault]) -> Result<(), String> {
+    incidents::write_status(&service.raft, readiness::record_command(service.me, faults)).await?;
+    let new = faults
+        .iter()
+        .filter(|it| before.iter().all(|old| old.key() != it.key()));
+    let new: Vec<_> = new
+        .map(|it| (service.name.to_string(), it.clone()))
+        .collect();
+    for fault in systole_admin::analysis::readiness::summarize_faults(&new) {
+        tracing::warn!("readiness check: {}; see `crm doctor`", fault.text);
+    }
+    Ok(())
+}
+
+fn time_limit(request: &ReadinessRequest) -> Duration {
+    match request {
+        ReadinessRequest::Validate {
+            contacts_devices: false,
+            ..
+        } => VALIDATION_TIMEOUT,
+        _ => REFRESH_TIMEOUT,
+    }
+}
+
+/// Handles a request on this node.
+pub(super) async fn handle_request(
+    service: &Service,
+    request: ReadinessRequest,
+) -> Result<Vec<Fault>, String> {
+    let limit = time_limit(&request);
+    let handled = async {
+        let ReadinessRequest::Validate {
+            configuration,
+            contacts_devices,
+        } = request
+        else {
+            let _checking = CHECKING.lock().await;
+            let state = service.raft.barrier().await.map_err(|e| e.to_string())?;
+            let recorded = readiness::faults_of_node(&state.cib, service.me);
+            let faults = check(service, true, &recorded).await?;
+            if faults != recorded {
+                record(service, &recorded, &faults).await?;
+            }
+            return Ok(faults);
+        };
+        let scope = Scope::Change {
+            configuration: xml::parse(configuration, &Limits::CIB).map_err(|e| e.to_string())?,
+            contacts_devices,
+        };
+        inspection(service, &service.raft.local(), scope)
+            .run()
+            .await
+    };
+    let late = |_| format!("its checks took longer than {} s", limit.as_secs());
+    timeout(limit, handled).await.map_err(late)?
+}
+
+/// Handles a request on every online node.
+pub(super) async fn broadcast(service: &Service, request: &ReadinessRequest) -> ReadinessResponse {
+    let state = service.raft.local();
+    if !is_available(service, &state) {
+        return Vec::new();
+    }
+    let (cib, paths) = (&state.cib, &service.peers.paths());
+    let responses = online_members(&state).map(|member| async move {
+        let result = if Degradation::of_node(cib, &member.id.to_string()).is_some() {
+            Err("it is degraded".into())
+        } else if member.id == service.me {
+            handle_request(service, request.clone()).await
+        } else if paths.contains(&(member.id, None)) {
+            Err("it is unreachable".into())
+        } else {
+            service
+                .peers
+                .call_named(member.id, request.clone(), time_limit(request))
+                .await
+        };
+        (member.name.to_string(), result)
+    });
+    join_all(responses).await
+}

@@ -1,0 +1,233 @@
+//! Checks resources and fence devices, on a thread of its own because files may be on a hung disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use systole_admin::analysis::readiness::{Candidate, candidates};
+use systole_admin::masking::masker_for;
+use systole_cluster::readiness::{DeviceTest, DeviceTester, Fault, FaultKind, FencingCoverage};
+use systole_core::language::secret::mask_values;
+use tokio::sync::{Mutex, oneshot};
+
+use super::prerequisites;
+use crate::cib::Cib;
+use crate::executor::agent::{AgentEnvironment, metadata};
+use crate::executor::{Invocation, driver};
+use crate::raft::Member;
+use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, Standard};
+use crate::xml::Element;
+use crate::{agent_env, clock};
+
+const VALIDATE: &str = "validate-all";
+const VALIDATE_TIMEOUT_MS: u64 = 20_000;
+
+/// A hung disk blocks at most one thread for the record and one for previews.
+static THREADS: [Mutex<()>; 2] = [const { Mutex::const_new(()) }; 2];
+
+/// What to check.
+pub(super) enum Scope {
+    /// What needs no agent. These faults of the last full check remain, as far as they still apply.
+    Quick(Vec<Fault>),
+    /// Everything.
+    Full,
+    /// What this configuration adds or changes.
+    Change {
+        configuration: Element,
+        contacts_devices: bool,
+    },
+}
+
+/// One run of the checks.
+pub(super) struct Inspection {
+    pub(super) cib: Cib,
+    pub(super) scope: Scope,
+    pub(super) agent_env: AgentEnvironment,
+    /// The primitives that run on this node.
+    pub(super) active: BTreeSet<String>,
+    pub(super) online: Vec<NodeName>,
+    pub(super) members: Vec<Member>,
+    /// Whether a node is being fenced. Tests give way to that, because a device may allow one session.
+    pub(super) is_fencing: Box<dyn Fn() -> bool + Send>,
+}
+
+impl Inspection {
+    /// Returns the faults. Dropping the future kills the running agent.
+    pub(super) async fn run(self) -> Result<Vec<Fault>, String> {
+        let slot = THREADS[usize::from(matches!(self.scope, Scope::Change { .. }))]
+            .lock()
+            .await;
+        let (sender, receiver) = oneshot::channel();
+        // The policy engine recurses along long colocation chains.
+        let thread = std::thread::Builder::new()
+            .name("readiness".into())
+            .stack_size(16 << 20);
+        let spawned = thread.spawn(move || {
+            let was_cancelled = std::cell::Cell::new(false);
+            let is_cancelled = || {
+                was_cancelled.set(was_cancelled.get() || sender.is_closed() || (self.is_fencing)());
+                was_cancelled.get()
+            };
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build();
+            let result = match runtime.map(|it| it.block_on(self.find_faults(&is_cancelled))) {
+                _ if was_cancelled.get() => Err("a node is being fenced".into()),
+                result => result.map_err(|e| e.to_string()),
+            };
+            drop(slot);
+            let _ = sender.send(result);
+        });
+        spawned.map_err(|e| e.to_string())?;
+        receiver.await.map_err(|e| e.to_string())?
+    }
+
+    async fn find_faults(&self, is_cancelled: &dyn Fn() -> bool) -> Vec<Fault> {
+        let (me, input) = (&self.agent_env.node, clock::input_at(clock::wall_s()));
+        let resources_of = |cib: &Cib| candidates(cib.root(), me.as_str(), &self.active, &input);
+        let devices_of = |cib: &Cib| match clock::effective_options(cib).fencing_enabled() {
+            true => FencingCoverage::new(cib, &input, self.online.iter().cloned()).tests_for(me),
+            false => Vec::new(),
+        };
+        let (mut resources, mut devices) = (resources_of(&self.cib), devices_of(&self.cib));
+        if let Scope::Change { configuration, .. } = &self.scope {
+            let mut root = self.cib.root().clone();
+            *root.child_or_new("configuration") = configuration.clone();
+            let cib = Cib::new(root);
+            let old = std::mem::replace(&mut resources, resources_of(&cib));
+            resources.retain(|it| !old.contains(it));
+            let old = std::mem::replace(&mut devices, devices_of(&cib));
+            devices.retain(|it| !old.contains(it));
+        }
+        let mut faults = prerequisites::check(&self.agent_env, &resources, &self.members).await;
+        resources.retain(|it| {
+            let is_known = faults
+                .iter()
+                .any(|fault| fault.kind.prevents_start() && fault.subject == it.id);
+            // A running resource has its monitor.
+            !is_known
+                && (matches!(self.scope, Scope::Change { .. }) || !self.active.contains(&it.id))
+        });
+        if let Scope::Quick(earlier) = &self.scope {
+            let applies = |fault: &&Fault| {
+                resources.iter().any(|it| it.id == fault.subject)
+                    || devices
+                        .iter()
+                        .any(|(it, _)| it.id.as_str() == fault.subject)
+            };
+            faults.extend(earlier.iter().filter(applies).cloned());
+            return faults;
+        }
+        let stop = async || {
+            while !is_cancelled() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        let (mut offers, mut results) = (BTreeMap::new(), BTreeMap::new());
+        for it in resources.iter().take_while(|_| !is_cancelled()) {
+            let agent = it.agent.to_string();
+            if !offers.contains_key(&agent) {
+                offers.insert(agent.clone(), self.offers_validation(&it.agent).await);
+            }
+            let key = (agent, &it.params, &it.meta, it.dependency);
+            if offers[&key.0] && !results.contains_key(&key) {
+                results.insert(key.clone(), self.validate(it, stop()).await);
+            }
+            let cause = results.get(&key).into_iter().flatten();
+            faults.extend(cause.map(|cause| Fault::new(FaultKind::Validation, &it.id, cause)));
+        }
+        let fence_env = agent_env::fence_environment(&self.agent_env);
+        let mut tester = DeviceTester::new(&fence_env, &stop);
+        for (device, target) in devices.iter().take_while(|_| !is_cancelled()) {
+            let result = match self.scope {
+                Scope::Change {
+                    contacts_devices: false,
+                    ..
+                } => tester.validate(device, target.as_str()).await,
+                _ => tester.test(device, target.as_str()).await,
+            };
+            let (kind, cause) = match result {
+                DeviceTest::Passed => continue,
+                DeviceTest::NotTarget => {
+                    (FaultKind::NotTarget, format!("it does not list {target}"))
+                }
+                DeviceTest::Failed(cause) => {
+                    (FaultKind::Device, self.mask(&cause, device.params.clone()))
+                }
+            };
+            let target = Some(target.to_string());
+            faults.push(Fault {
+                target,
+                ..Fault::new(kind, device.id.as_str(), &cause)
+            });
+        }
+        faults
+    }
+
+    async fn offers_validation(&self, agent: &AgentName) -> bool {
+        if agent.standard() != Standard::Ocf {
+            return false;
+        }
+        let text = driver::metadata_text(&self.agent_env, agent)
+            .await
+            .unwrap_or_default();
+        metadata::parse(&text).is_ok_and(|it| it.actions.iter().any(|it| it == VALIDATE))
+    }
+
+    /// Returns why the agent rejects the resource, unless a failover might bring what is missing.
+    async fn validate(
+        &self,
+        resource: &Candidate,
+        stop: impl Future<Output = ()>,
+    ) -> Option<String> {
+        // Only these agents tell a wrong parameter from something that the host lacks.
+        let is_precise = resource.agent.provider.as_deref() == Some("systole");
+        if !resource.is_testable() && !is_precise {
+            return None;
+        }
+        let mut params = [&resource.params[..], &resource.meta].concat();
+        params.push(("CRM_meta_timeout".into(), VALIDATE_TIMEOUT_MS.to_string()));
+        // OCF 1.1: also check this host.
+        params.push(("OCF_CHECK_LEVEL".into(), "10".into()));
+        let call = Invocation {
+            agent: resource.agent.clone(),
+            rsc: resource.id.as_str().into(),
+            task: VALIDATE.into(),
+            params,
+            timeout_ms: VALIDATE_TIMEOUT_MS,
+            kill_process_only: false,
+        };
+        let (outcome, output) =
+            driver::run_agent_with_output(&self.agent_env, call, None, None, stop).await;
+        let printed = format!("{}\n{}", output.stdout(), output.stderr());
+        let is_rejected = match outcome.rc {
+            OcfExit::OK | OcfExit::UNIMPLEMENTED | OcfExit::NOT_RUNNING => false,
+            _ if outcome.status == ExecStatus::TimedOut => false,
+            // `nginx -t` binds the service's address.
+            _ if printed.contains("assign requested address") => false,
+            rc => rc == OcfExit::NOT_CONFIGURED || resource.is_testable(),
+        };
+        let mut lines = printed.lines().filter(|it| !it.trim().is_empty());
+        let error = lines
+            .clone()
+            .find_map(|it| Some(it.split_once("ERROR: ")?.1));
+        let cause = outcome
+            .reason
+            .as_deref()
+            .or(error)
+            .or_else(|| lines.next_back());
+        let cause = cause.map_or_else(
+            || format!("{VALIDATE} fails: {}", outcome.rc.text().to_lowercase()),
+            str::to_owned,
+        );
+        is_rejected.then(|| self.mask(&cause, resource.params.clone()))
+    }
+
+    /// Masks the values that the cluster's own patterns make secret.
+    fn mask(&self, text: &str, params: impl IntoIterator<Item = (String, String)>) -> String {
+        let masker = masker_for(self.cib.root());
+        let secrets = params
+            .into_iter()
+            .filter(|(name, value)| masker.hides(name, value));
+        mask_values(text, &secrets.map(|(_, value)| value).collect::<Vec<_>>())
+    }
+}

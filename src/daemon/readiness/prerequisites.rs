@@ -1,0 +1,185 @@
+//! Checks, without running a program, that this node has what resources need.
+
+use std::io::Read as _;
+use std::net::IpAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use nix::ifaddrs::InterfaceAddress;
+use nix::net::if_::InterfaceFlags;
+use nix::sys::socket::SockaddrStorage;
+use systole_admin::analysis::doctor::inspection::{find_program, required_program};
+use systole_admin::analysis::readiness::Candidate;
+use systole_cluster::readiness::{Fault, FaultKind, inspect_units};
+
+use crate::executor::agent::find::{self, AgentLookupError};
+use crate::executor::agent::{AgentEnvironment, systemd};
+use crate::process::secrets;
+use crate::raft::Member;
+
+const SYSTEMD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Returns the faults of these resources.
+pub(super) async fn check(
+    agent_env: &AgentEnvironment,
+    resources: &[Candidate],
+    members: &[Member],
+) -> Vec<Fault> {
+    let (units, others): (Vec<_>, Vec<_>) =
+        resources.iter().partition(|it| systemd::is_unit(&it.agent));
+    let interfaces: Vec<_> = nix::ifaddrs::getifaddrs().into_iter().flatten().collect();
+    let mut faults = check_units(agent_env, &units).await;
+    for it in others {
+        let found = check_software(agent_env, it).or_else(|| {
+            let secret = secrets::resolve(&agent_env.secrets, &it.id, &mut it.params.clone());
+            let cause = secret.err().map(|e| e.to_string());
+            Some((
+                FaultKind::Prerequisite,
+                cause.or_else(|| check_address(it, &interfaces, members))?,
+            ))
+        });
+        faults.extend(found.map(|(kind, cause)| Fault::new(kind, &it.id, &cause)));
+    }
+    faults
+}
+
+/// Whether a program is missing, and cannot be on a file system that a failover mounts.
+fn is_missing(agent_env: &AgentEnvironment, resource: &Candidate, program: &str) -> bool {
+    let is_packaged = !program.starts_with('/')
+        || ["/usr/bin/", "/usr/sbin/", "/usr/lib", "/bin/", "/sbin/"]
+            .iter()
+            .any(|it| program.starts_with(it));
+    let configured = agent_env.extra_env.iter().rfind(|(name, _)| name == "PATH");
+    let path = configured.map_or_else(|| agent_env.path(), |(_, value)| value.clone());
+    (is_packaged || resource.is_testable()) && find_program(program, &path).is_none()
+}
+
+fn check_software(
+    agent_env: &AgentEnvironment,
+    resource: &Candidate,
+) -> Option<(FaultKind, String)> {
+    let agent = &resource.agent;
+    let obstacle = match find::find(agent_env, agent) {
+        Ok(file) => why_not_executable(&file),
+        Err(AgentLookupError::Missing(_)) => {
+            return Some((
+                FaultKind::Software,
+                format!("the agent {agent} is not installed"),
+            ));
+        }
+        Err(error) => Some(error.to_string()),
+    };
+    obstacle
+        .map(|it| (FaultKind::Prerequisite, it))
+        .or_else(|| {
+            let origin = agent.provider.as_deref().unwrap_or(&agent.class);
+            let programs = required_program((origin, &agent.kind), |name| resource.param(name));
+            let cause = format!("{} is not installed", programs.first()?);
+            programs
+                .iter()
+                .all(|it| is_missing(agent_env, resource, it))
+                .then_some((FaultKind::Software, cause))
+        })
+}
+
+fn why_not_executable(file: &Path) -> Option<String> {
+    let name = file.to_string_lossy();
+    if find_program(&name, ".").is_none() {
+        return Some(format!("{name} is not executable"));
+    }
+    let mut head = [0; 256];
+    let length = std::fs::File::open(file).ok()?.read(&mut head).ok()?;
+    let head = String::from_utf8_lossy(&head[..length]);
+    let interpreter = head
+        .strip_prefix("#!")?
+        .trim_start()
+        .split([' ', '\t', '\n'])
+        .next()?;
+    (!Path::new(interpreter).exists())
+        .then(|| format!("the interpreter of {name}, {interpreter:?}, is missing"))
+}
+
+fn check_address(
+    resource: &Candidate,
+    interfaces: &[InterfaceAddress],
+    members: &[Member],
+) -> Option<String> {
+    let ip: IpAddr = resource
+        .param("ip")
+        .filter(|_| resource.is_address())?
+        .parse()
+        .ok()?;
+    if let Some(owner) = members
+        .iter()
+        .find(|it| it.addresses.iter().any(|it| it.ip() == ip))
+    {
+        return Some(format!(
+            "{ip} is the address of node {}, which would lose it",
+            owner.name
+        ));
+    }
+    if !resource.is_testable() || interfaces.is_empty() {
+        return None;
+    }
+    let nic = resource.param("nic").and_then(|it| it.split(':').next());
+    let is_usable = |it: &&InterfaceAddress| match nic {
+        Some(nic) => it.interface_name == nic,
+        None => is_in_subnet(ip, it) == Some(true),
+    };
+    let mut usable = interfaces.iter().filter(is_usable);
+    let Some(first) = usable.clone().next() else {
+        // The interface may have an alternative name.
+        let missing = nic.filter(|it| nix::net::if_::if_nametoindex(*it).is_err());
+        return missing.map(|nic| format!("there is no interface {nic}"));
+    };
+    let has_no_carrier = |it: &InterfaceAddress| {
+        it.flags & (InterfaceFlags::IFF_UP | InterfaceFlags::IFF_LOWER_UP) == InterfaceFlags::IFF_UP
+    };
+    usable
+        .all(has_no_carrier)
+        .then(|| format!("the interface {} has no carrier", first.interface_name))
+}
+
+fn is_in_subnet(ip: IpAddr, interface: &InterfaceAddress) -> Option<bool> {
+    let bits = |it: Option<SockaddrStorage>| match ip {
+        IpAddr::V4(_) => Some(u128::from(it?.as_sockaddr_in()?.ip().to_bits())),
+        IpAddr::V6(_) => Some(it?.as_sockaddr_in6()?.ip().to_bits()),
+    };
+    let wanted = bits(Some(std::net::SocketAddr::new(ip, 0).into()))?;
+    Some((wanted ^ bits(interface.address)?) & bits(interface.netmask)? == 0)
+}
+
+async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<Fault> {
+    if units.is_empty() {
+        return Vec::new();
+    }
+    let kinds: Vec<&str> = units.iter().map(|it| it.agent.kind.as_str()).collect();
+    let reports = tokio::time::timeout(SYSTEMD_TIMEOUT, inspect_units(agent_env, &kinds)).await;
+    let reports = match reports.unwrap_or_else(|error| Err(error.to_string())) {
+        Ok(reports) => reports,
+        Err(error) => {
+            let cause = format!("systemd does not respond: {error}");
+            return units
+                .iter()
+                .map(|it| Fault::new(FaultKind::Prerequisite, &it.id, &cause))
+                .collect();
+        }
+    };
+    let mut faults = Vec::new();
+    for (it, report) in units.iter().zip(reports) {
+        let name = &report.name;
+        let missing = report
+            .programs
+            .iter()
+            .find(|program| is_missing(agent_env, it, program));
+        let missing =
+            missing.map(|program| format!("unit {name} runs {program}, which is not installed"));
+        let obstacle = report.obstacle.or(missing);
+        faults.extend(obstacle.map(|cause| Fault::new(FaultKind::Prerequisite, &it.id, &cause)));
+        if report.is_enabled && !it.is_clone {
+            let cause = format!("unit {name} is enabled (`systemctl disable {name}`)");
+            faults.push(Fault::new(FaultKind::EnabledUnit, &it.id, &cause));
+        }
+    }
+    faults
+}
