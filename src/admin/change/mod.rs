@@ -13,6 +13,7 @@ pub mod form;
 mod move_check;
 mod plan;
 mod request;
+pub mod risks;
 
 pub use crate::ops::load::{InputFormat, LoadMode};
 pub use commit::perform_without_preview;

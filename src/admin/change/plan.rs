@@ -22,6 +22,7 @@ use super::{
     fencing::missing_fence_device_warning,
     move_check::why_move_fails,
     request::{ChangeRequest, ResourceOperation},
+    risks::{DeviceCheck, try_on_nodes},
 };
 
 /// Identifies a previewed plan, so that a commit has exactly the previewed effect.
@@ -205,7 +206,15 @@ pub fn plan_with_check(
         } => why_move_fails(evaluated.final_cib(), query_quorum(access)?, id, node),
         _ => None,
     };
+    let trial = try_on_nodes(
+        access,
+        evaluated.old.root(),
+        evaluated.final_cib(),
+        DeviceCheck::Parameters,
+    );
     let mut plan = Plan::new(change, evaluated, &predicted);
+    plan.guard_rails.extend(trial.risks);
+    plan.notes.extend(trial.unchecked);
     plan.notes.extend(move_obstacle.clone());
     Ok(Plan {
         move_obstacle,

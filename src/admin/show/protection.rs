@@ -144,7 +144,7 @@ pub struct FenceDevice {
     /// Its agent.
     pub agent: String,
     /// The nodes that the device can fence. Empty if the device determines its targets dynamically.
-    targets: Vec<String>,
+    pub(crate) targets: Vec<String>,
 }
 
 impl FenceDevice {

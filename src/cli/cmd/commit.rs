@@ -10,7 +10,9 @@ use crate::{
     args::CommitArgs,
     change::{
         self, WriteAttempt, config_version, forecast_steps, missing_fence_device_warning,
-        outdated_error, query_quorum, write_if_preview_matches,
+        outdated_error, query_quorum,
+        risks::{self, DeviceCheck},
+        write_if_preview_matches,
     },
     cib::{Cib, patch, upgrade},
     clock,
@@ -24,11 +26,25 @@ use crate::{
 
 /// Commits the session's pending changes.
 pub(crate) fn commit(shell: &mut Shell, options: &CommitArgs, force: bool) -> Result<(), Failure> {
+    commit_session(shell, options, force, false)
+}
+
+/// With `may_ask`, a probable mistake needs confirmation at a terminal even without a preview.
+fn commit_session(
+    shell: &mut Shell,
+    options: &CommitArgs,
+    force: bool,
+    may_ask: bool,
+) -> Result<(), Failure> {
     let session = shell.session()?;
     let (old, new) = (session.base.root().clone(), session.changed());
     // Convert legacy syntax, so that `ms` creates a promotable clone in the current schema.
     let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
     let result = report_findings(shell, validate::validate_changes(&old, &new), force)
+        .and_then(|()| match needs_preview(shell, options) {
+            true => Ok(()),
+            false => report_mistakes(shell, &old, &new, may_ask),
+        })
         .and_then(|()| preview_and_write(shell, &old, &new, options));
     match result {
         Ok(written) => {
@@ -127,6 +143,21 @@ pub(super) fn report_findings(
     first.map_or(Ok(()), Err)
 }
 
+/// Warns of probable mistakes. With `may_ask`, a user at a terminal has to confirm them.
+pub(super) fn report_mistakes(
+    shell: &mut Shell,
+    old: &Element,
+    new: &Element,
+    may_ask: bool,
+) -> Result<(), Failure> {
+    let mistakes = risks::probable_mistakes(&mut *shell.access, old, new);
+    mistakes.iter().for_each(|it| shell.warn(it));
+    if !mistakes.is_empty() && may_ask && shell.person && !shell.force {
+        require_confirmation(shell)?;
+    }
+    Ok(())
+}
+
 fn should_prompt(shell: &Shell, options: &CommitArgs) -> bool {
     options.ask || (shell.person && !options.yes && !shell.force && !options.dry_run)
 }
@@ -173,11 +204,14 @@ fn preview_and_write(
         (Some(old), Some(new)) => safeguards::removed_safeguards(old, new, clock::wall_s()),
         _ => Vec::new(),
     };
+    let trial = risks::try_on_nodes(&mut *shell.access, old, new, DeviceCheck::Contact);
+    trial.unchecked.iter().for_each(|it| shell.warn(it));
     if options.json {
         let mut report = forecast::as_json(&preview);
         if let Some(risks) = report["guard_rails"].as_array_mut() {
             let risk_json = |text| serde_json::json!({ "kind": "removes-safeguard", "text": text });
             risks.extend(removed.iter().map(risk_json));
+            risks.extend(trial.risks.iter().map(|it| serde_json::json!(it)));
         }
         // Another client can use the version and digest to commit this change only if its effect is
         // still the same.
@@ -185,10 +219,18 @@ fn preview_and_write(
         report["digest"] = preview.digest().into();
         shell.print_line(&format!("{report:#}"))?;
     } else {
-        shell.show(&forecast::as_text(&preview))?;
+        let mut text = forecast::as_text(&preview);
+        if preview.rails.is_empty() && !trial.risks.is_empty() {
+            text.push_str("Warnings:\n");
+        }
+        text.extend(trial.risks.iter().map(|it| format!("  ! {}\n", it.text)));
+        shell.show(&text)?;
     }
     let risks = preview.rails.iter().map(ToString::to_string);
-    let risks: Vec<String> = risks.chain(removed).collect();
+    let risks: Vec<String> = risks
+        .chain(removed)
+        .chain(trial.risks.into_iter().map(|it| it.text))
+        .collect();
     if options.safe && !risks.is_empty() {
         return Err(Failure::new(
             CrmExit::UNSAFE,
@@ -307,11 +349,11 @@ pub(crate) fn apply_change(
     }
 }
 
-/// Validates and commits pending changes without prompting.
+/// Validates and commits pending changes, prompting only for a probable mistake.
 pub(crate) fn commit_without_prompt(shell: &mut Shell, force: bool) -> Result<(), Failure> {
     let options = CommitArgs {
         yes: true,
         ..CommitArgs::default()
     };
-    commit(shell, &options, force)
+    commit_session(shell, &options, force, !force)
 }

@@ -399,10 +399,27 @@ fn run_attribute_command(
         [id, "set", name, ""] if set == AttributeSetKind::Meta => {
             shell.edit(|root| put_pair(root, set, id, name, None))
         }
-        [id, "set", name, value] => shell.edit(|root| put_pair(root, set, id, name, Some(value))),
-        [id, "delete", name] => shell.edit(|root| put_pair(root, set, id, name, None)),
+        [id, "set", name, value] => change_pair(shell, set, id, name, Some(value)),
+        [id, "delete", name] => change_pair(shell, set, id, name, None),
         _ => Err(Failure::usage(
             "expected RESOURCE show|delete NAME, or RESOURCE set NAME VALUE",
         )),
     }
+}
+
+/// Sets or deletes a value, after warning of a parameter that the agent rejects.
+fn change_pair(
+    shell: &mut Shell,
+    set: AttributeSetKind,
+    id: &str,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), Failure> {
+    if set == AttributeSetKind::Params {
+        let old = shell.access.cib()?.into_root();
+        let mut new = old.clone();
+        put_pair(&mut new, set, id, name, value)?;
+        super::commit::report_mistakes(shell, &old, &new, true)?;
+    }
+    shell.edit(|root| put_pair(root, set, id, name, value))
 }

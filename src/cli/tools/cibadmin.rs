@@ -201,6 +201,11 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     command.origin.client = "cibadmin".to_owned();
     command.origin.user.clone_from(&options.user);
     if !query {
+        // Only a terminal gets warnings.
+        if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
+            let mistakes = crate::change::risks::probable_mistakes_in(&mut *tool.access, &command);
+            tool.output.warnings.extend(mistakes);
+        }
         return match (tool.access.write(command), &given) {
             (Err(failure), Some(given)) if failure.exit == CrmExit::CONFIG => {
                 let file = options.file.as_deref().unwrap_or("the input");

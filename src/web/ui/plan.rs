@@ -89,6 +89,7 @@ pub(super) fn describe_effect(
         ([], []) if plan.is_noop() => {
             return (DashboardHealth::Meant, locale.changes_nothing(subject));
         }
+        ([], []) if !plan.guard_rails.is_empty() => locale.has_risks(subject),
         ([], []) => return (DashboardHealth::Ok, locale.interrupts_nothing(subject)),
         (stopped, []) => locale.stops(subject, &named(stopped)),
         ([], interrupted) => locale.interrupts(subject, &named(interrupted), &time),

@@ -73,6 +73,10 @@ pub(super) fn candidate_actions(
             add(SuggestedAction::Start(it.xml_id.to_string()));
         }
     }
+    let cycle = super::waits::blocking_cycle(outcome, rsc).unwrap_or_default();
+    for ordering in cycle.split('`').skip(1).step_by(2) {
+        add(SuggestedAction::Delete(ordering.to_owned()));
+    }
     if facts.options.stop_all_resources {
         add(SuggestedAction::Configure(
             "property stop-all-resources=false".to_owned(),

@@ -31,6 +31,9 @@ mod tests;
 mod time;
 pub mod transition;
 pub mod types;
+mod waits;
+
+pub(crate) use waits::describe_cycle;
 
 use super::fencing_attempts::FencingAttempts;
 use crate::{

@@ -119,7 +119,7 @@ pub(super) fn planned_outcome_of(outcome: &Outcome, rsc: RscIdx) -> PlannedOutco
     };
     PlannedOutcome {
         action,
-        blocked,
+        blocked: blocked || super::waits::blocking_cycle(outcome, rsc).is_some(),
         from,
         to,
         management,

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use super::{
     cause_text, node_scores,
     planned_outcome::{self, ManagementState, PlannedActionKind, PlannedOutcome, required_actions},
+    waits,
 };
 use crate::{
     graph::{ActionId, Task},
@@ -153,6 +154,14 @@ impl<'a> RootCauseSearch<'a> {
             | PlannedActionKind::Restart
             | PlannedActionKind::Reload
             | PlannedActionKind::Repromote => self.why_restarted(rsc),
+            PlannedActionKind::Start
+                if let Some(node) = waits::awaited_fencing(self.outcome, rsc) =>
+            {
+                Some(format!(
+                    "{} waits until {node} is fenced",
+                    self.subject(rsc)
+                ))
+            }
             _ => self.why_preferred(rsc, planned.to?),
         }
     }
@@ -167,6 +176,9 @@ impl<'a> RootCauseSearch<'a> {
             ManagementState::Blocked => return Some(self.blocked_by_failure(rsc)),
             ManagementState::Unmanaged => return Some(self.why_unmanaged(rsc)),
             ManagementState::Managed => {}
+        }
+        if let Some(cycle) = waits::blocking_cycle(self.outcome, rsc) {
+            return Some(cycle.to_owned());
         }
         if planned.blocked && planned.action != PlannedActionKind::Start {
             let stuck = required_actions(self.outcome, rsc);

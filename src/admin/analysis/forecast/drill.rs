@@ -17,7 +17,7 @@ use crate::{
         facts::{self, Facts, options::PlacementStrategy},
     },
     simulate::{self, WorkingCib},
-    terms::{Role, Verb},
+    terms::Role,
     xml::Element,
 };
 
@@ -279,9 +279,7 @@ fn resource_outcome(
                 "no quorum is left, so it cannot be started elsewhere".to_owned()
             }
             (_, Some(false)) => "no quorum is left, so it is stopped too".to_owned(),
-            (0, _) => {
-                blocking_cycle(run, rsc).unwrap_or_else(|| explain::why_not_running(&run.last, rsc))
-            }
+            (0, _) => explain::why_not_running(&run.last, rsc),
             _ => "its node cannot be proven to be off".to_owned(),
         };
         return DrillOutcome::Lost { why };
@@ -304,16 +302,6 @@ fn resource_outcome(
     } else {
         DrillOutcome::Moves { from, to }
     }
-}
-
-/// Returns the policy engine's description of a cycle, if the resource's start never runs.
-fn blocking_cycle(run: &SimulationRun, rsc: &str) -> Option<String> {
-    let starts = run.last.graph.actions().filter(|it| it.task == Verb::Start);
-    let is_stuck = starts
-        .filter_map(|it| it.rsc.as_ref())
-        .any(|it| it.id.base() == rsc);
-    let mut warnings = run.last.warnings.iter().map(|it| it.text.to_string());
-    warnings.find(|it| is_stuck && it.contains("(dependency cycle)"))
 }
 
 fn fenced_nodes(run: &SimulationRun) -> Vec<String> {

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::converge::SimulationRun;
-use super::{ChangeWarning, DrillOutcome, simulate_failure, single_node_scenarios};
-use crate::{analysis::quorum::VoterAvailability, policy::Input};
+use super::latent_faults::fencing_obstacle;
+use super::{ChangeWarning, DrillResult, simulate_failure, single_node_scenarios};
+use crate::{analysis::quorum::VoterAvailability, policy::Input, show::fence_devices};
 
 /// Each node's drill schedules the whole cluster. Above this product of nodes, nodes and resources,
 /// a preview would take too long.
@@ -16,7 +17,7 @@ pub(super) fn lost_failovers(
     with: &SimulationRun,
     input: &Input,
 ) -> Vec<ChangeWarning> {
-    // Whoever puts a node in standby or the cluster in maintenance knows what that means.
+    // Standby and maintenance limit failover on purpose.
     let is_same = |tag: &&str| {
         without.cib.descend(&["configuration", tag]) == with.cib.descend(&["configuration", tag])
     };
@@ -48,17 +49,56 @@ fn losses(run: &SimulationRun, input: &Input) -> BTreeMap<String, (String, Strin
     let facts = &run.last.facts;
     let mut found = BTreeMap::new();
     for failure in single_node_scenarios(facts, &VoterAvailability::from_status(None, facts)) {
-        for (rsc, outcome) in simulate_failure(&run.cib, &failure, input)
-            .into_iter()
-            .flat_map(|it| it.fates)
-        {
-            let why = match outcome {
-                DrillOutcome::Lost { why } => why,
-                DrillOutcome::Unpromoted { .. } => "no instance can be promoted".to_owned(),
-                _ => continue,
-            };
-            found.entry(rsc).or_insert((failure.name.clone(), why));
+        let result = simulate_failure(&run.cib, &failure, input);
+        for (rsc, why) in result.iter().flat_map(DrillResult::losses) {
+            found
+                .entry(rsc.to_owned())
+                .or_insert((failure.name.clone(), why.to_owned()));
         }
     }
     found
+}
+
+/// Returns a warning for each node that needs fencing and cannot get it only with the change.
+pub(super) fn unfenceable_nodes(
+    without: &SimulationRun,
+    with: &SimulationRun,
+    input: &Input,
+) -> Vec<ChangeWarning> {
+    let obstacle = |run: &SimulationRun, node: &str| {
+        let facts = &run.last.facts;
+        facts
+            .options
+            .fencing_enabled
+            .then(|| fencing_obstacle(&run.cib, facts, &[node.to_owned()], input))?
+    };
+    let facts = &with.last.facts;
+    let nodes = facts
+        .nodes
+        .iter()
+        .filter(|_| facts.nodes.len().pow(2) * with.ends.len() <= MAX_DRILL_SIZE);
+    let found = nodes.filter_map(|it| obstacle(with, it.name.as_str()));
+    // A node that a new device names wrongly was not covered before either.
+    let unknown_targets = |run: &SimulationRun| -> BTreeSet<String> {
+        let facts = &run.last.facts;
+        let all = fence_devices(facts).into_iter().flat_map(|it| it.targets);
+        all.filter(|name| {
+            !facts
+                .nodes
+                .iter()
+                .any(|it| it.name.as_str().eq_ignore_ascii_case(name))
+        })
+        .collect()
+    };
+    let unknown = (&unknown_targets(with) - &unknown_targets(without)).pop_first();
+    let warnings = found.filter_map(|(node, mut why)| {
+        why.extend(
+            unknown
+                .iter()
+                .map(|it| format!("; there is no node {it:?}")),
+        );
+        (unknown.is_some() || obstacle(without, &node).is_none())
+            .then_some(ChangeWarning::Unfenceable { node, why })
+    });
+    warnings.collect()
 }

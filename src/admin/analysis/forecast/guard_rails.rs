@@ -58,6 +58,15 @@ pub enum ChangeWarning {
     Maintenance,
     /// The cluster does not converge.
     NeverSettles,
+    /// Actions wait for each other. Holds a description with the orderings.
+    Cycle(String),
+    /// A node could no longer be fenced.
+    Unfenceable {
+        /// Name of the node.
+        node: String,
+        /// What is missing.
+        why: String,
+    },
     /// A running resource would no longer survive the loss of a node.
     NoFailover {
         /// Id of the primitive.
@@ -80,7 +89,8 @@ impl ChangeWarning {
             ChangeWarning::FencingOff => "fencing-off",
             ChangeWarning::SplitBrain { .. } => "split-brain",
             ChangeWarning::Maintenance => "maintenance",
-            ChangeWarning::NeverSettles => "never-settles",
+            ChangeWarning::NeverSettles | ChangeWarning::Cycle(_) => "never-settles",
+            ChangeWarning::Unfenceable { .. } => "unfenceable",
             ChangeWarning::NoFailover { .. } => "no-failover",
         }
     }
@@ -132,6 +142,10 @@ impl fmt::Display for ChangeWarning {
                 f,
                 "{rsc} would no longer fail over if {node} is lost: {why}"
             ),
+            ChangeWarning::Cycle(text) => f.write_str(text),
+            ChangeWarning::Unfenceable { node, why } => {
+                write!(f, "{node} could not be fenced: {why}")
+            }
             ChangeWarning::Maintenance => {
                 f.write_str("maintenance mode: nothing is monitored, recovered or fenced any more")
             }
@@ -167,7 +181,10 @@ pub(crate) fn new_warnings(
         found.push(ChangeWarning::Maintenance);
     }
     if without.converged && !with.converged {
-        found.push(ChangeWarning::NeverSettles);
+        let cycle = explain::describe_cycle(&with.last);
+        found.push(cycle.map_or(ChangeWarning::NeverSettles, |it| {
+            ChangeWarning::Cycle(it.to_owned())
+        }));
     }
     found
 }

@@ -84,6 +84,7 @@ pub fn forecast(
     let durations = OperationDurations::from_cib(old);
     let summary = with.rounds.iter().flat_map(|round| round.summary_lines());
     let mut rails = guard_rails::new_warnings(&without, &with, new);
+    rails.extend(failover::unfenceable_nodes(&without, &with, input));
     rails.extend(failover::lost_failovers(&without, &with, input));
     Ok(Forecast {
         objects: changed_objects(&patch, old, new),

@@ -5,6 +5,11 @@ use maud::Markup;
 use crate::i18n::texts;
 
 texts! {
+    has_risks(subject: &Markup) -> Markup {
+        en "{subject} has risks: read the warnings."
+        de "{subject} birgt Risiken: Lesen Sie die Warnungen."
+        zh "{subject}存在风险：请阅读警告。"
+    }
     /// The subject of the preview sentence for a configuration change.
     this { en "This" de "Das" zh "此更改" }
 

@@ -1,0 +1,120 @@
+//! The mistakes in a change that only a trial shows: the nodes validate what it adds or changes.
+
+use systole_cluster::readiness::ReadinessRequest;
+
+use super::plan::{GuardRail, forecast_steps};
+use crate::{
+    access::Access,
+    analysis::{forecast::ChangeWarning, readiness::summarize_faults},
+    cib::{self, Command},
+    ops::readiness,
+    xml::{Element, write},
+};
+
+/// Above this product of nodes, nodes and primitives, a forecast would slow scripts down.
+const MAX_FORECAST_SIZE: usize = 1_000;
+
+/// How thoroughly fence devices are checked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeviceCheck {
+    /// The agent validates the parameters. They may be half typed.
+    Parameters,
+    /// The agent logs in to the device.
+    Contact,
+}
+
+/// The result of a trial.
+#[derive(Debug, Default)]
+pub struct Trial {
+    /// What would fail.
+    pub risks: Vec<GuardRail>,
+    /// A sentence for each node that could not be checked.
+    pub unchecked: Vec<String>,
+    /// The number of nodes that were checked.
+    pub checked: usize,
+}
+
+fn differs(old: &Element, new: &Element, section: &str) -> bool {
+    old.descend(&["configuration", section]) != new.descend(&["configuration", section])
+}
+
+/// Has each node check the resources and fence devices that are new or different for it.
+pub fn try_on_nodes(
+    access: &mut dyn Access,
+    old: &Element,
+    new: &Element,
+    devices: DeviceCheck,
+) -> Trial {
+    let Some(configuration) = new
+        .child("configuration")
+        .filter(|_| differs(old, new, "resources") && access.live())
+    else {
+        return Trial::default();
+    };
+    let request = ReadinessRequest::Validate {
+        configuration: write::compact(configuration),
+        contacts_devices: devices == DeviceCheck::Contact,
+    };
+    let response = readiness::request(access, request);
+    let faults = response
+        .iter()
+        .flat_map(|(node, result)| result.iter().flatten().map(|it| (node.clone(), it.clone())));
+    let faults = summarize_faults(&faults.collect::<Vec<_>>()).into_iter();
+    Trial {
+        risks: faults
+            .map(|it| GuardRail {
+                kind: "validation",
+                text: it.text,
+            })
+            .collect(),
+        unchecked: readiness::unchecked_nodes(&response),
+        checked: response.iter().filter(|(_, it)| it.is_ok()).count(),
+    }
+}
+
+/// Returns the probable mistakes in a change of a live cluster that gets no preview. What a command
+/// plainly asks for, such as a stop, is no mistake.
+pub fn probable_mistakes(access: &mut dyn Access, old: &Element, new: &Element) -> Vec<String> {
+    let sections = ["resources", "constraints", "fencing-topology"];
+    if !access.live() || !sections.iter().any(|it| differs(old, new, it)) {
+        return Vec::new();
+    }
+    let trial = try_on_nodes(access, old, new, DeviceCheck::Parameters);
+    let mut found: Vec<String> = trial.risks.into_iter().map(|it| it.text).collect();
+    let count = |tag| new.descendants().filter(|it| it.is(tag)).count();
+    if count("node").pow(2) * count("primitive") <= MAX_FORECAST_SIZE
+        && let Ok(forecast) = forecast_steps(old, std::slice::from_ref(new), None)
+    {
+        let is_latent = |it: &&ChangeWarning| {
+            matches!(
+                it,
+                ChangeWarning::NoFailover { .. }
+                    | ChangeWarning::Unfenceable { .. }
+                    | ChangeWarning::Cycle(_)
+            )
+        };
+        found.extend(
+            forecast
+                .rails
+                .iter()
+                .filter(is_latent)
+                .map(ToString::to_string),
+        );
+    }
+    found
+}
+
+/// Like [`probable_mistakes`], for a command that defines resources or their order. Other commands
+/// are not delayed, because agents and DRBD's handlers give them during a failover.
+pub fn probable_mistakes_in(access: &mut dyn Access, command: &Command) -> Vec<String> {
+    let mut elements = command.input.iter().flat_map(Element::descendants);
+    let is_relevant = access.live() && elements.any(|it| it.is("primitive") || it.is("rsc_order"));
+    let Some(Ok(old)) = is_relevant.then(|| access.deciding()) else {
+        return Vec::new();
+    };
+    probable_mistakes(
+        access,
+        old.root(),
+        cib::apply_to_file(&old, command).cib.root(),
+    )
+}
