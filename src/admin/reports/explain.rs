@@ -41,7 +41,7 @@ pub fn explain_resource(
 pub fn explain_node(access: &mut dyn Access, name: &str) -> Result<NodeExplanation, Failure> {
     let context = ExplainContext::load_current(access)?;
     let node = context.find_node(name)?;
-    Ok(node::explain(&context, node, false).1)
+    Ok(node::explain_with_history(access, &context, node, false).1)
 }
 
 /// Explains each action of a saved transition.

@@ -37,11 +37,9 @@ pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
         (None, ["node", name]) => {
             let context = ExplainContext::load_current(&mut *shell.access)?;
             let node = context.find_node(name)?;
-            print_explanation(
-                shell,
-                explain,
-                node::explain(&context, node, explain.scores),
-            )
+            let explained =
+                node::explain_with_history(&mut *shell.access, &context, node, explain.scores);
+            print_explanation(shell, explain, explained)
         }
         (None, [name]) => {
             let context = ExplainContext::load_current(&mut *shell.access)?;
@@ -52,11 +50,13 @@ pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
                 if let Some(node) = context.outcome.facts.node_by_name(name)
                     && only_node.is_none()
                 {
-                    return print_explanation(
-                        shell,
-                        explain,
-                        node::explain(&context, node, explain.scores),
+                    let explained = node::explain_with_history(
+                        &mut *shell.access,
+                        &context,
+                        node,
+                        explain.scores,
                     );
+                    return print_explanation(shell, explain, explained);
                 }
                 return Err(unknown_resource_error(context.cib.root(), name));
             };

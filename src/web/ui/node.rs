@@ -11,7 +11,9 @@ use super::overview::{render_nodes, render_protection};
 use super::snapshot::PageContext;
 use systole_admin::analysis::dashboard::DashboardHealth;
 use systole_admin::analysis::events::{ClusterEventRecord, load_events};
-use systole_admin::analysis::explain::{ExplainContext, node::explain, types::ResourceOnNode};
+use systole_admin::analysis::explain::{
+    ExplainContext, node::explain_with_history, types::ResourceOnNode,
+};
 use systole_admin::failure::Failure;
 use systole_admin::show;
 
@@ -43,7 +45,12 @@ pub(super) fn render_list(context: &PageContext) -> PageContent {
 pub(super) fn render_detail(context: &mut PageContext, name: &str) -> Result<PageContent, Failure> {
     let locale = context.locale;
     let explain_context = ExplainContext::load_current(&mut context.access)?;
-    let (_, explained) = explain(&explain_context, explain_context.find_node(name)?, false);
+    let (_, explained) = explain_with_history(
+        &mut context.access,
+        &explain_context,
+        explain_context.find_node(name)?,
+        false,
+    );
     let events = load_events(&mut context.access)?;
     let answers = &explained.answer;
     let node = context.dashboard.nodes.iter().find(|it| it.name == name);

@@ -16,6 +16,7 @@ mod fencing;
 mod load_balancer;
 pub mod node;
 mod node_scores;
+mod past_fencing;
 mod placement;
 mod planned_outcome;
 mod promotion;

@@ -3,17 +3,20 @@
 use super::{
     ExplainContext, FencingAttempts, candidates,
     cause_text::{self, affects_only_promotion},
-    fencing, node_scores,
+    fencing, node_scores, past_fencing,
     planned_outcome::{self, PlannedActionKind},
     resource, root_cause,
     types::{NodeExplanation, ResourceOnNode},
 };
 use crate::{
+    access::Access,
     graph::Task,
+    ops::cluster::cluster_status,
     policy::{
         NodeIdx, Outcome, RscIdx,
         causes::{ActionCause, Cause},
     },
+    rpc::PathState,
     terms::text,
     xml::Element,
 };
@@ -38,6 +41,39 @@ const MAX_IDS_PER_GROUP: usize = 6;
 /// Explains a node as text and in structured form. With `scores` the text has one line per
 /// resource; otherwise resources with the same status share a line.
 pub fn explain(context: &ExplainContext, node: NodeIdx, scores: bool) -> (String, NodeExplanation) {
+    explain_with(context, node, scores, Vec::new())
+}
+
+/// Like [`explain`], with what a running cluster knows about the node's past.
+pub fn explain_with_history(
+    access: &mut dyn Access,
+    context: &ExplainContext,
+    node: NodeIdx,
+    scores: bool,
+) -> (String, NodeExplanation) {
+    let it = &context.outcome.facts.nodes[node];
+    let past = (!it.unclean).then(|| past_fencing::describe(access, it.name.as_str()));
+    let mut history = past.flatten().unwrap_or_default();
+    if let Some(status) = cluster_status(access).ok().filter(|_| !it.online) {
+        let member = status.members.iter().find(|member| member.name == it.name);
+        let paths = status
+            .links
+            .iter()
+            .filter(|path| member.is_some_and(|it| it.id == path.node));
+        history.extend(paths.filter(|path| path.state == PathState::Down).map(|path| {
+            let why = path.error.as_deref().unwrap_or("no answer");
+            format!("It is not reached at {} ({why}): check its power, address and firewall, and `systemctl status systole` there.", path.remote)
+        }));
+    }
+    explain_with(context, node, scores, history)
+}
+
+fn explain_with(
+    context: &ExplainContext,
+    node: NodeIdx,
+    scores: bool,
+    history: Vec<String>,
+) -> (String, NodeExplanation) {
     let outcome = &context.outcome;
     let (mut sentences, state) = describe_node_state(context, node);
     let lines: Vec<ResourceLine> = outcome
@@ -48,7 +84,12 @@ pub fn explain(context: &ExplainContext, node: NodeIdx, scores: bool) -> (String
         .map(|rsc| explain_primitive(outcome, rsc, node))
         .collect();
     // Planned actions follow the first sentence, which gives the state.
-    sentences.splice(1..1, describe_node_actions(outcome, node));
+    sentences.splice(
+        1..1,
+        describe_node_actions(outcome, node)
+            .into_iter()
+            .chain(history),
+    );
     let text = match scores {
         true => format_full(&sentences, &lines),
         false => format_short(&sentences, &lines),
@@ -257,6 +298,10 @@ fn describe_offline_evidence(context: &ExplainContext, node: NodeIdx) -> String 
     let facts = &context.outcome.facts;
     let id = &*facts.nodes[node].id;
     let states = context.cib.status().into_iter().flat_map(Element::children);
+    let is_recorded = context
+        .cib
+        .status()
+        .is_some_and(|it| it.children().any(|it| it.has("incarnation")));
     let mut states = states.filter(|state| state.is("node_state"));
     let Some(state) = states.find(|state| state.id() == Some(id)) else {
         return "it has never joined".to_owned();
@@ -266,6 +311,9 @@ fn describe_offline_evidence(context: &ExplainContext, node: NodeIdx) -> String 
         && attribute("incarnation") == attribute("fenced-incarnation");
     match attribute("proof").filter(|_| incarnation_is_fenced) {
         Some(by) => format!("its loss is proven by {by}"),
+        None if is_recorded && attribute("incarnation").is_none() && !state.has("remote_node") => {
+            "it has never been online".to_owned()
+        }
         None if attribute("expected") == Some("down") => {
             "it shut down cleanly or was fenced".to_owned()
         }
