@@ -220,6 +220,15 @@ pub(super) fn candidate_actions(
                 add(SuggestedAction::Delete(constraint.to_string()))
             }
             _ if !contribution.score.is_minus_infinite() => {}
+            // A second instance on a node may use the same data as the first.
+            Cause::Meta {
+                rsc,
+                name: "clone-node-max",
+            } if !facts.rscs[*rsc].flags.unique
+                || facts
+                    .leaves(*rsc)
+                    .iter()
+                    .any(|it| facts.rscs[*it].flags.blocked) => {}
             Cause::Meta { rsc, name } if matches!(*name, "clone-max" | "clone-node-max") => {
                 let limits = facts.rscs[*rsc].clone_facts();
                 let limit = limits.map_or(1, |it| match *name {

@@ -121,6 +121,11 @@ pub(super) fn describe_contribution(
         (cause @ Cause::Capacity { what, .. }, Some(node)) => {
             describe_cause(outcome, cause) + &capacity_users_suffix(outcome, what, node)
         }
+        (cause @ Cause::Threshold { rsc, .. }, Some(node)) => {
+            let failure = describe_last_failure(outcome, failed_resource(outcome, *rsc), node);
+            failure.map(|it| format!("{it}, and ")).unwrap_or_default()
+                + &describe_cause(outcome, cause)
+        }
         (cause, _) => describe_cause(outcome, cause),
     };
     if found.rsc != rsc && !matches!(found.cause, Cause::Meta { .. }) {
@@ -371,6 +376,16 @@ fn describe_limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
         }
         None => format!("{name} of {owner}"),
     }
+}
+
+/// Describes a resource's last failure on a node, if the agent or the executor gave a reason.
+fn describe_last_failure(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+    let rscs = &outcome.facts.rscs;
+    let mut failed = outcome.facts.failed_ops.iter().rev();
+    let last = failed.find(|it| it.node == node && rscs[it.rsc].xml_id == rscs[rsc].xml_id)?;
+    let key: OpKey = last.key.parse().ok()?;
+    let reason = exit_reason(outcome, last.rsc, node, &key.task, key.interval_ms)?;
+    Some(format!("the {} failed ({reason})", key.task))
 }
 
 /// Returns the agent's exit reason, if the operation's last failure is still recorded.

@@ -52,6 +52,11 @@ pub(super) fn find_fix(context: &ExplainContext, node: NodeIdx) -> Option<Sugges
     let causes = planned_fencing(outcome, node)?.causes.iter();
     let mut candidates = Vec::new();
     for (_, cause) in causes {
+        if *cause == Cause::Option("no-quorum-policy") {
+            candidates.push(SuggestedAction::Configure(
+                "property no-quorum-policy=stop".into(),
+            ));
+        }
         if let Cause::Ticket { ticket, .. } = cause {
             candidates.push(SuggestedAction::Grant(ticket.to_string()));
             candidates.push(SuggestedAction::Activate(ticket.to_string()));

@@ -26,7 +26,9 @@ impl RootCauseSearch<'_> {
     /// Explains why no node can run the resource.
     pub(super) fn why_unplaced(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
-        if let Some(why) = node_scores::why_connection_ends(outcome, rsc) {
+        if let Some(why) =
+            node_scores::why_connection_ends(outcome, rsc).or_else(|| self.why_partner_blocked(rsc))
+        {
             return Some(why);
         }
         // A ban that applies to all nodes is the cause.
@@ -146,6 +148,37 @@ impl RootCauseSearch<'_> {
                 )
             },
         )
+    }
+
+    /// Names the failure that blocks a colocated clone instance on a node that the resource could use.
+    fn why_partner_blocked(&mut self, rsc: RscIdx) -> Option<String> {
+        let outcome = self.outcome;
+        let mut nodes = self.usable_nodes();
+        nodes.retain(|it| {
+            node_scores::own_ban(outcome, rsc, *it)
+                .is_none_or(|it| it.cause == Cause::Implied(NO_ELIGIBLE_NODE))
+        });
+        nodes.into_iter().find_map(|node| {
+            node_scores::bans(outcome, rsc, node)
+                .into_iter()
+                .find_map(|ban| {
+                    let Cause::Colocation {
+                        constraint,
+                        with,
+                        apart: false,
+                    } = &ban.cause
+                    else {
+                        return None;
+                    };
+                    let blocked = outcome.facts.leaves(*with).into_iter().find(|leaf| {
+                        let it = &outcome.facts.rscs[*leaf];
+                        it.instance.is_some() && it.flags.blocked && it.active.contains(&node)
+                    })?;
+                    self.descend(blocked, Some(constraint), |it| {
+                        Some(it.blocked_by_failure(blocked))
+                    })
+                })
+        })
     }
 
     /// If only colocations keep the resource off a node, explains why the resource that it is
@@ -305,10 +338,20 @@ impl RootCauseSearch<'_> {
         if let Some((.., failure)) = handled.find(|(owner, ..)| *owner == rsc) {
             return Some(cause_text::describe_cause(self.outcome, failure));
         }
+        // A colocation with a group scores its last member.
+        let (outcome, members) = (self.outcome, followers(self.outcome, rsc));
+        if let (Some(from), Some(to), [_, .., last]) = (from, to, &members[..]) {
+            let mut scores = [from, to]
+                .into_iter()
+                .flat_map(|it| node_scores::contributions(outcome, *last, it));
+            if let Some(why) = scores.find_map(|it| self.why_displaced(it, from)) {
+                return Some(why);
+            }
+        }
         // Fall back to the lowest finite negative score on the node that the resource leaves.
         let contributions = from.map(|from| node_scores::contributions(self.outcome, rsc, from));
         let mut negative = contributions.unwrap_or_default();
-        negative.retain(|it| it.score < Score::ZERO);
+        negative.retain(|it| it.score < Score::ZERO && !is_colocation_with(&it.cause, rsc));
         let worst = negative.into_iter().min_by_key(|it| it.score);
         if let Some((worst, from)) = worst.zip(from)
             && let Some(why) = self.why_displaced(worst, from)
@@ -370,6 +413,10 @@ impl RootCauseSearch<'_> {
                 && let Some(why) = self.why_dependent_leaves(rsc, node)
             {
                 return Some(why);
+            }
+            // Later members of a group only pass this member's choice back to it.
+            if followers(outcome, rsc).contains(with) {
+                continue;
             }
             let leaves = outcome.facts.leaves(*with);
             let is_promoted =
@@ -518,7 +565,9 @@ impl RootCauseSearch<'_> {
     pub(super) fn why_preferred(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let found = node_scores::contributions(outcome, rsc, node);
-        let found = found.into_iter().filter(|it| it.score > Score::ZERO);
+        let found = found
+            .into_iter()
+            .filter(|it| it.score > Score::ZERO && !is_colocation_with(&it.cause, rsc));
         let found = found.filter(|it| match it.cause {
             Cause::Colocation { with, .. } => cause_text::unplaced_suffix(outcome, with).is_empty(),
             _ => true,
@@ -636,4 +685,18 @@ fn has_instance_on(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> bool {
 
 fn is_colocation(cause: &Cause) -> bool {
     matches!(cause, Cause::Colocation { .. })
+}
+
+/// Returns the resource, and the members after it if it is in a group.
+fn followers(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
+    let facts = &outcome.facts;
+    let group = facts.rscs[rsc]
+        .parent
+        .filter(|it| facts.rscs[*it].group().is_some());
+    let members = group.map_or_else(|| vec![rsc], |it| facts.leaves(it));
+    members.into_iter().skip_while(|it| *it != rsc).collect()
+}
+
+fn is_colocation_with(cause: &Cause, rsc: RscIdx) -> bool {
+    matches!(cause, Cause::Colocation { with, .. } if *with == rsc)
 }

@@ -90,22 +90,27 @@ pub(super) enum Safeguard {
 pub(super) const LAST_RESORT: u8 = 4;
 
 impl fmt::Display for SuggestedAction {
+    /// Formats the arguments of `crm`, quoted for a shell: agents and users choose some of the names.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut write = |words: &[&str]| {
+            let words: Vec<String> = words.iter().map(|it| shell_word(it)).collect();
+            f.write_str(&words.join(" "))
+        };
         match self {
-            SuggestedAction::Start(rsc) => write!(f, "resource start {rsc}"),
-            SuggestedAction::Manage(rsc) => write!(f, "resource manage {rsc}"),
-            SuggestedAction::Unmanage(rsc) => write!(f, "resource unmanage {rsc}"),
-            SuggestedAction::CleanUp(rsc) => write!(f, "resource cleanup {rsc}"),
-            SuggestedAction::Refresh(rsc) => write!(f, "resource refresh {rsc}"),
-            SuggestedAction::EndMaintenance(rsc) => write!(f, "resource maintenance {rsc} off"),
-            SuggestedAction::Meta { rsc, name, value } => {
-                write!(f, "resource meta {rsc} set {name} {value}")
+            Self::Start(rsc) => write(&["resource", "start", rsc]),
+            Self::Manage(rsc) => write(&["resource", "manage", rsc]),
+            Self::Unmanage(rsc) => write(&["resource", "unmanage", rsc]),
+            Self::CleanUp(rsc) => write(&["resource", "cleanup", rsc]),
+            Self::Refresh(rsc) => write(&["resource", "refresh", rsc]),
+            Self::EndMaintenance(rsc) => write(&["resource", "maintenance", rsc, "off"]),
+            Self::Meta { rsc, name, value } => {
+                write(&["resource", "meta", rsc, "set", name, value])
             }
-            SuggestedAction::Clear(rsc) => write!(f, "resource clear {rsc}"),
-            SuggestedAction::Move { rsc, node } => write!(f, "resource move {rsc} {node}"),
-            SuggestedAction::Online(node) => write!(f, "node online {node}"),
-            SuggestedAction::Ready(node) => write!(f, "node ready {node}"),
-            SuggestedAction::ClearHealthAttribute {
+            Self::Clear(rsc) => write(&["resource", "clear", rsc]),
+            Self::Move { rsc, node } => write(&["resource", "move", rsc, node]),
+            Self::Online(node) => write(&["node", "online", node]),
+            Self::Ready(node) => write(&["node", "ready", node]),
+            Self::ClearHealthAttribute {
                 node,
                 name,
                 transient,
@@ -115,23 +120,33 @@ impl fmt::Display for SuggestedAction {
                 } else {
                     "attribute"
                 };
-                // Quoted, because `#` starts a shell comment.
-                write!(f, "node {level} {node} delete '{name}'")
+                write(&["node", level, node, "delete", name])
             }
-            SuggestedAction::Capacity { node, name, value } => {
-                write!(f, "node utilization {node} set {name} {value}")
+            Self::Capacity { node, name, value } => {
+                write(&["node", "utilization", node, "set", name, &value.to_string()])
             }
-            SuggestedAction::Promote { rsc, node, score } => {
-                write!(f, "configure {}", promotion_constraint(rsc, node, *score))
+            Self::Promote { rsc, node, score } => {
+                Self::Configure(promotion_constraint(rsc, node, *score)).fmt(f)
             }
             // Needs `-F`: the operator must verify that no other site holds the ticket.
-            SuggestedAction::Grant(ticket) => write!(f, "-F site ticket grant {ticket}"),
-            SuggestedAction::Activate(ticket) => write!(f, "site ticket activate {ticket}"),
-            SuggestedAction::Delete(id) | SuggestedAction::DeleteSafeguard(id, _) => {
-                write!(f, "configure delete {id}")
-            }
-            SuggestedAction::Configure(text) => write!(f, "configure {text}"),
+            Self::Grant(ticket) => write(&["-F", "site", "ticket", "grant", ticket]),
+            Self::Activate(ticket) => write(&["site", "ticket", "activate", ticket]),
+            Self::Delete(id) | Self::DeleteSafeguard(id, _) => write(&["configure", "delete", id]),
+            Self::Configure(text) => write(&Vec::from_iter(
+                ["configure"].into_iter().chain(text.split(' ')),
+            )),
         }
+    }
+}
+
+fn shell_word(word: &str) -> String {
+    match !word.is_empty()
+        && word
+            .chars()
+            .all(|c| c.is_alphanumeric() || "-_.:=/@+,".contains(c))
+    {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', "'\\''")),
     }
 }
 

@@ -669,10 +669,30 @@ fn build_suggestion(
         .iter()
         .find_map(SuggestedAction::precondition)
         .or_else(|| {
-            // Without the agent, the resource would fail again.
-            (why.contains(cause_text::NOT_INSTALLED_MARKER)
-                && commands.iter().any(SuggestedAction::discards_history))
-            .then_some("only after the missing software is installed")
+            // A copy of the CIB cannot show whether the resource would fail again.
+            let may_be_active = || {
+                outcome.facts.rscs.iter().any(|it| {
+                    it.flags.blocked
+                        && commands
+                            .iter()
+                            .any(|command| command.is_mentioned_in(it.xml_id.as_str()))
+                })
+            };
+            commands
+                .iter()
+                .any(SuggestedAction::discards_history)
+                .then(|| match goal {
+                    Goal::NotFenced(_) => {
+                        "only if fencing has not begun and the failure is repaired"
+                    }
+                    _ if why.contains(cause_text::NOT_INSTALLED_MARKER) => {
+                        "only after the missing software is installed"
+                    }
+                    _ if may_be_active() => {
+                        "only after you have repaired it and stopped what is left of it"
+                    }
+                    _ => "only after the cause of the failure is repaired",
+                })
         });
     if let Some(only_if) = only_if {
         effect.push_str(&format!("; {only_if}"));

@@ -12,6 +12,8 @@ use crate::{
 };
 
 const NOW_S: i64 = 1_700_000_000;
+/// An exit code that is recorded with an exit reason.
+const WRONG_PASSWORD: i32 = 42;
 const DB: &str = "primitive db ocf:systole:Stateful\nclone dbs db meta promotable=true";
 const SCORES: &str = "node 1: a attributes master-db=10\nnode 2: b attributes master-db=5";
 const FENCING: &str = "property stonith-enabled=true\nprimitive power stonith:fence_x";
@@ -66,9 +68,14 @@ impl Cluster {
     /// Records an operation that began 20 s ago. Status -1 is pending.
     fn record(&self, rsc: &str, node: &str, op: (&str, u32), rc: i32, status: i32) -> Self {
         let (task, interval_ms) = op;
+        let reason = if rc == WRONG_PASSWORD {
+            "wrong password"
+        } else {
+            ""
+        };
         let text = format!(
             "<lrm_rsc_op id='{rsc}_last_failure_0' operation_key='{rsc}_{task}_{interval_ms}' \
-             operation='{task}' transition-key='9:9:0:u' transition-magic='{status}:{rc};9:9:0:u' \
+             operation='{task}' exit-reason='{reason}' transition-key='9:9:0:u' transition-magic='{status}:{rc};9:9:0:u' \
              call-id='99' rc-code='{rc}' op-status='{status}' interval='{interval_ms}' \
              op-digest='f2317cad3d54cec5d7d7aa7d0bf35cf8' last-rc-change='{}'/>",
             NOW_S - 20
@@ -419,5 +426,104 @@ fn node_state_matches_the_plan() {
     maintenance.expect(
         "node a",
         &["cluster option maintenance-mode", "maintenance-mode=false"],
+    );
+}
+
+#[test]
+fn names_the_cycle_that_a_start_waits_for() {
+    let cluster = Cluster::new(&[]).with(&dummies(&["ip", "nginx"]));
+    let cluster = cluster.with("group web ip nginx\norder o Mandatory: nginx ip");
+    cluster.expect(
+        "web",
+        &[
+            "can't be started",
+            "dependency cycle",
+            "crm configure delete o",
+        ],
+    );
+}
+
+#[test]
+fn follows_a_colocation_to_a_blocked_instance() {
+    let cluster = Cluster::new(&[
+        &dummies(&["api", "cache"]),
+        "clone caches cache\nlocation only-a api rule -inf: #uname ne a\ncolocation near inf: api caches",
+    ]);
+    let blocked = cluster.record("cache", "a", ("stop", 0), 1, 0);
+    for cluster in [blocked.settled(), blocked] {
+        cluster.expect(
+            "api",
+            &[
+                "stop of cache",
+                "failed on a",
+                "stopped what is left",
+                "!clone-node-max",
+            ],
+        );
+    }
+}
+
+#[test]
+fn a_group_member_is_not_its_own_cause() {
+    let cluster = Cluster::new(&[
+        &dummies(&["p1", "p2", "t1", "t2"]),
+        "group prod p1 p2\ngroup test t1 t2\ncolocation apart -100: prod test",
+        "node 3: c attributes standby=on\nlocation home prod 10: a",
+    ]);
+    let banned = cluster.with("location cli-ban-prod-on-a prod -inf: a");
+    banned.expect(
+        "t1",
+        &[
+            "colocation apart",
+            "cli-ban-prod-on-a",
+            "!colocated with t1",
+        ],
+    );
+}
+
+#[test]
+fn the_exit_reason_precedes_the_fail_count_and_the_cleanup() {
+    let cluster = Cluster::new(&[
+        &dummies(&["db"]),
+        "location only-a db rule -inf: #uname ne a",
+    ]);
+    let failed = cluster
+        .record("db", "a", ("start", 0), WRONG_PASSWORD, 0)
+        .transient_on_a("fail-count-db#start_0", "INFINITY");
+    failed.expect(
+        "db",
+        &[
+            "wrong password",
+            "INFINITY",
+            "cleanup db",
+            "only after the cause",
+        ],
+    );
+}
+
+#[test]
+fn tries_the_option_that_causes_a_fencing() {
+    let mut cluster = Cluster::new(&[FENCING, "property no-quorum-policy=fence"]);
+    cluster.0 = Cib::new(
+        cluster
+            .0
+            .into_root()
+            .with("have-quorum", "0")
+            .with("no-quorum-panic", "1"),
+    );
+    cluster.expect("node a", &["will be fenced", "no-quorum-policy=stop"]);
+}
+
+#[test]
+fn suggested_commands_are_quoted_for_a_shell() {
+    let (node, name) = ("a".into(), "#health-x'; echo hi; '".into());
+    let action = SuggestedAction::ClearHealthAttribute {
+        node,
+        name,
+        transient: true,
+    };
+    assert_eq!(
+        action.to_string(),
+        r"node status-attr a delete '#health-x'\''; echo hi; '\'''"
     );
 }
