@@ -15,7 +15,7 @@ pub(super) enum CibChange {
     Configuration,
     /// A change below `/cib/status/tickets`.
     Tickets,
-    /// A node became unreachable, or is reachable again.
+    /// A node became unreachable, or is no longer degraded.
     Reachability { node: String },
     /// Transient attributes of a node were set or changed.
     Transient { node: String },
@@ -177,8 +177,12 @@ fn compare_node(
     configuration: Option<&Element>,
     changes: &mut Vec<CibChange>,
 ) {
-    let is_unreachable = |state| Degradation::read(state) == Some(Degradation::Unreachable);
-    if old_element.is_some_and(is_unreachable) != is_unreachable(new_element) {
+    let (was, is) = (
+        old_element.and_then(Degradation::read),
+        Degradation::read(new_element),
+    );
+    // A repaired disk may allow a fencing that would have cost quorum.
+    if was != is && (was, is) != (None, Some(Degradation::Disk)) {
         let node = id.to_owned();
         changes.push(CibChange::Reachability { node });
     }
