@@ -62,7 +62,7 @@ pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
             shell.request_and_print(AdminRequest::StepDown { node })
         }
         ClusterCommand::Stop | ClusterCommand::StopNodes { all: false } => {
-            shell.request_and_print(AdminRequest::Shutdown)
+            cluster_stop::stop_local(shell)
         }
         ClusterCommand::StopNodes { all: true } => cluster_stop::stop_all(shell),
         ClusterCommand::Start(words) if words.words == ["--all"] => cluster_stop::start_all(shell),

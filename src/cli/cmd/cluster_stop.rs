@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use crate::{
+    analysis::readiness::shutdown_risk,
     cib::{Cib, Command, config::options, status, status::node_state::NodeIdentity},
     clock::{self, Mono},
     failure::Failure,
@@ -16,6 +17,7 @@ use crate::{
         wait,
     },
     raft::Member,
+    rpc::AdminRequest,
     shell::Shell,
     terms::CrmExit,
     waiting::InterruptibleWait,
@@ -28,6 +30,17 @@ const RESOURCE_TIMEOUT_S: u64 = 3600;
 /// Timeout for daemons to exit or to come online, in seconds.
 const DAEMON_TIMEOUT_S: u64 = 60;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Stops the local daemon, after a warning if that causes an outage.
+pub(super) fn stop_local(shell: &mut Shell) -> Result<(), Failure> {
+    if let Ok(Some(risk)) = shutdown_risk(&mut *shell.access) {
+        shell.warn(&risk);
+        if shell.person && !shell.force && !shell.confirm("Stop this node anyway?")? {
+            return Err(Failure::new(CrmExit::UNSAFE, "nothing was stopped"));
+        }
+    }
+    shell.request_and_print(AdminRequest::Shutdown)
+}
 
 /// Stops all resources, and then the daemons of all members that run resources.
 pub(super) fn stop_all(shell: &mut Shell) -> Result<(), Failure> {

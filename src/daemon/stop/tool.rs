@@ -13,7 +13,9 @@ use nix::sys::socket::getsockopt;
 use nix::sys::socket::sockopt::PeerCredentials;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use systole_admin::{access, analysis::readiness::shutdown_risk, ops};
 
+use crate::backup::{admin_failure, confirm, warn};
 use crate::clock::Mono;
 use crate::outcome::{Failure, rpc_failure, run_and_report};
 use crate::rpc::{self, AdminRequest, AdminResponse, Paths};
@@ -38,13 +40,57 @@ pub struct StopArgs {
     /// resources
     #[arg(long, value_name = "SPAN", default_value = DEFAULT_TIMEOUT)]
     within: String,
+    /// Refuse if the cluster would lose quorum, or a service could not continue elsewhere
+    #[arg(long)]
+    safe: bool,
+    /// Only check that; the exit code is 107 if the stop is unsafe
+    #[arg(short = 'n', long)]
+    dry_run: bool,
+    /// Do not ask at a terminal
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl StopArgs {
+    /// Refuses, asks or warns if the stop would cause an outage.
+    fn check(&self, socket: &Path) -> Result<(), Failure> {
+        let is_strict = self.safe || self.dry_run;
+        let daemon = &mut *access::connect_to_socket(socket.to_owned());
+        if is_strict {
+            ops::readiness::refresh(daemon)
+                .iter()
+                .for_each(|it| warn(it));
+        }
+        // A daemon that hangs must still be stopped.
+        daemon.set_timeout(if is_strict {
+            REQUEST_TIMEOUT
+        } else {
+            PROGRESS_INTERVAL
+        });
+        let may_ask =
+            !self.yes && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
+        match shutdown_risk(daemon) {
+            Err(failure) if is_strict => return Err(admin_failure(failure)),
+            Ok(Some(risk)) if is_strict => {
+                return Err((CrmExit::UNSAFE, format!("nothing was stopped: {risk}")));
+            }
+            Ok(Some(risk)) if may_ask => confirm(&risk, "Stop this node anyway?", "")?,
+            Ok(Some(risk)) => warn(&risk),
+            Ok(None) | Err(_) => {}
+        }
+        Ok(())
+    }
 }
 
 /// Stops the daemon of this node.
 pub fn stop(stop: &StopArgs) -> ExitCode {
     run_and_report("stop", || {
         let socket = Paths::from_dir_or_env(stop.dir.as_deref()).socket;
-        stop_daemon(&socket, &stop.within)
+        stop.check(&socket)?;
+        match stop.dry_run {
+            true => Ok("this node can be stopped safely".into()),
+            false => stop_daemon(&socket, &stop.within),
+        }
     })
 }
 
