@@ -14,7 +14,7 @@ use super::backup::Archive;
 use super::identity_switch::{self, IdentitySwitch, Secrets};
 use super::outcome::{Failure, rpc_failure, run_and_report};
 use super::systemd_unit::NODE_UNIT;
-use super::{preflight, systemd_unit, token};
+use super::{join_check, preflight, systemd_unit, token};
 use crate::clock::Mono;
 use crate::raft::MemberRole;
 use crate::rpc::{self, AdminRequest, AdminResponse, NodeConfig, Paths};
@@ -197,6 +197,7 @@ pub fn init(init: &InitArgs) -> ExitCode {
         let history = backup.map(|backup| backup.history).unwrap_or_default();
         let token = init.preshared_token()?;
         let mut addresses = init.node.addresses()?;
+        preflight::warn_of_loopback_names(&init.node.addresses, &addresses);
         if addresses.is_empty() {
             addresses.push(preflight::sole_address()?);
         }
@@ -342,6 +343,7 @@ impl JoinArgs {
         }
         if !self.setup.force {
             preflight::check(&params.name, &params.addresses, cluster_s)?;
+            preflight::check_reachable(&params.addresses, &params.token.addresses)?;
         }
         let joined = build_runtime()?.block_on(rpc::join(paths, params));
         joined.map_err(rpc_failure)
@@ -375,6 +377,9 @@ impl JoinArgs {
     fn finish(&self, paths: &Paths, former: Option<&Path>) -> Result<String, Failure> {
         let config = NodeConfig::load(paths).map_err(rpc_failure)?;
         let started = self.setup.start_unit(self.node.dir.as_deref())?;
+        if started && !self.setup.force {
+            join_check::verify(paths, &config)?;
+        }
         let mut text = format!(
             "{}{} is node {} of cluster {}{}",
             changed_prefix(self.if_needed),

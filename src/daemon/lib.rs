@@ -28,6 +28,7 @@ pub mod guard;
 mod housekeeping;
 mod identity_switch;
 mod incidents;
+mod join_check;
 mod log;
 mod notifications;
 mod outcome;

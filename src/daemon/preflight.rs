@@ -52,6 +52,35 @@ pub(super) fn check(
     }
 }
 
+/// Fails if the node would listen only on loopback, while the cluster is on other machines.
+pub(super) fn check_reachable(own: &[SocketAddr], cluster: &[SocketAddr]) -> Result<(), Failure> {
+    let is_local = |it: &SocketAddr| it.ip().is_loopback();
+    match own {
+        [first, ..] if own.iter().all(is_local) && !cluster.iter().any(is_local) => Err((
+            CrmExit::CONFIG,
+            format!("no changes made: {}", describe_loopback(first)),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Warns of a host name that resolves to loopback, as Debian's `/etc/hosts` has it.
+pub(super) fn warn_of_loopback_names(typed: &[String], resolved: &[SocketAddr]) {
+    for (text, address) in typed.iter().zip(resolved) {
+        if address.ip().is_loopback() && !text.contains(&address.ip().to_string()) {
+            crate::backup::warn(&format!("{text}: {}", describe_loopback(address)));
+        }
+    }
+}
+
+fn describe_loopback(address: &SocketAddr) -> String {
+    format!(
+        "{} is a loopback address, which other machines cannot reach; give --address an IP \
+         address, or correct /etc/hosts",
+        address.ip()
+    )
+}
+
 fn check_clock(local_s: i64, cluster_s: Option<i64>) -> Option<String> {
     let hint = "set the clock, for example with `timedatectl set-ntp true`";
     if local_s < MIN_PLAUSIBLE_TIME_S {
