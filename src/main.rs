@@ -85,6 +85,9 @@ enum Command {
         systole check-settings systole.toml.new\n\n\
         The exit code is 78 if a setting is invalid. An unknown key only causes a warning.")]
     CheckSettings(systole_daemon::CheckSettingsArgs),
+    /// Change the addresses of this node while its daemon is stopped
+    #[command(after_help = "Example:\n  systole set-address 192.0.2.23")]
+    SetAddress(systole_daemon::SetAddressArgs),
     /// Stop the daemon on this node, after moving its resources away
     #[command(after_help = "Examples:\n  systole stop\n  systole stop --within 5m")]
     Stop(daemon::StopArgs),
@@ -340,6 +343,7 @@ fn dispatch() -> ExitCode {
             Some(RemoteCommand::Join(join)) => daemon::remote::join(&join),
             None => daemon::remote::run(&remote.options),
         },
+        Command::SetAddress(args) => systole_daemon::set_address(&args),
         Command::CheckSettings(args) => systole_daemon::check_settings(&args),
         Command::Stop(stop) => daemon::stop(&stop),
         Command::Backup(backup) => daemon::backup(&backup),

@@ -103,11 +103,19 @@ impl ListenAddresses {
     pub(super) async fn sync_listeners(self: Arc<Self>, raft: Raft) {
         let mut states = raft.watch();
         let mut applied = Vec::new();
+        // After `systole set-address`, the cluster may still have the old addresses for a while.
+        let is_usable = |all: &[SocketAddr]| {
+            all.iter().any(|it| {
+                let mut any_port = *it;
+                any_port.set_port(0);
+                std::net::UdpSocket::bind(any_port).is_ok()
+            })
+        };
         let mut interval = tokio::time::interval(CHECK_INTERVAL);
         let mut stale_since = None;
         loop {
             let desired = member_addresses(&states.borrow_and_update(), self.me);
-            if !desired.is_empty() && desired != applied {
+            if desired != applied && is_usable(&desired) {
                 if desired != self.config.addresses || !applied.is_empty() {
                     tracing::info!("this node now listens on {}", format_addresses(&desired));
                     let written = NodeConfig::move_to(&desired, &self.paths);

@@ -45,6 +45,7 @@ mod runtime;
 mod scheduler_inputs;
 mod secrets;
 mod service;
+mod set_address;
 mod settings;
 mod shared;
 #[cfg(any(debug_assertions, feature = "simulation"))]
@@ -66,6 +67,8 @@ pub use guard::process::guard_process;
 pub use log::init as start_log;
 #[doc(hidden)]
 pub use log::{capture_panics, flush as flush_log};
+#[doc(hidden)]
+pub use set_address::{SetAddressArgs, set_address};
 #[doc(hidden)]
 pub use settings::{CheckSettingsArgs, check_settings};
 pub use start::{Options, run};

@@ -146,7 +146,8 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
     }
     if opened.is_empty() {
         let why = format!(
-            "failed to listen for lease connections: {}",
+            "failed to listen for lease connections: {}; if the address has changed, run \
+             `systole set-address`",
             failed.join("; ")
         );
         return Err(std::io::Error::other(why));

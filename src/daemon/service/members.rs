@@ -48,7 +48,7 @@ impl Service {
                 let message = format!(
                     "cannot assign these addresses to `{name}`: {why}; nothing was changed. \
                      Configure the addresses on the machine first. If the machine is down, use \
-                     --force and add the addresses to its node.toml"
+                     --force, and run `systole set-address` on it"
                 );
                 return Err((CrmExit::UNSATISFIED, message));
             }
@@ -61,7 +61,7 @@ impl Service {
         let at = format_addresses(&addresses);
         Ok(match is_unchecked {
             true => format!(
-                "{name} is now expected at {at}: add these addresses to its node.toml before \
+                "{name} is now expected at {at}: run `systole set-address` on it before \
                  starting its daemon"
             ),
             false => format!("{name} listens on {at}"),
