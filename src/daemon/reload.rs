@@ -32,6 +32,7 @@ const REINSPECT_INTERVAL: Duration = Duration::from_secs(2);
 /// The components of a cluster member, which a remote node lacks.
 pub(super) struct Member {
     pub(super) raft: Raft,
+    pub(super) socket: PathBuf,
     pub(super) presence: presence::Handle,
     pub(super) router: mpsc::UnboundedSender<RouterRequest>,
 }
@@ -102,6 +103,7 @@ pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
         }
     }
     tracing::info!("restarting the daemon; resources keep running");
+    let marker = member.as_ref().map(|it| rpc::reload_marker(&it.socket));
     let (raft, router) = member.map(|it| (it.raft, it.router)).unzip();
     if let Some(router) = router {
         let (allow, allowed) = oneshot::channel();
@@ -145,5 +147,7 @@ pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
             tracing::info!("no other node took over leadership before the restart");
         }
     }
+    // Without the marker, tools only fail sooner.
+    let _ = marker.map(std::fs::File::create);
     crate::log::exit(CrmExit::TEMPORARY.0);
 }

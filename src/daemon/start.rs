@@ -399,6 +399,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
                 raft: raft.clone(),
                 presence: presence.clone(),
                 router: reload_requests,
+                socket: paths.socket.clone(),
             }),
         ),
     );

@@ -1,7 +1,7 @@
 //! The admin API for local tools: a Unix socket, with clients authenticated by their peer
 //! credentials.
 
-use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -83,7 +83,25 @@ fn bind(socket: &Path) -> std::io::Result<UnixListener> {
     }
     let listener = UnixListener::bind(socket)?;
     std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o666))?;
+    let _ = std::fs::remove_file(reload_marker(socket));
     Ok(listener)
+}
+
+/// Returns the file by which an exiting daemon tells tools that the next one is about to listen.
+pub fn reload_marker(socket: &Path) -> std::path::PathBuf {
+    socket.with_extension("reloading")
+}
+
+/// Pauses and returns true, if the daemon is being reloaded.
+async fn await_reload(socket: &Path) -> bool {
+    const RELOAD_WAIT_S: i64 = 10;
+    let marker = std::fs::metadata(reload_marker(socket));
+    let is_reloading =
+        marker.is_ok_and(|it| (crate::clock::wall_s() - it.mtime()).abs() < RELOAD_WAIT_S);
+    if is_reloading {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    is_reloading
 }
 
 struct AdminGrpcService {
@@ -338,13 +356,30 @@ pub fn call_all_blocking(
         .build();
     let runtime = runtime.map_err(|e| daemon_unreachable_error(&name, &e.to_string()))?;
     runtime.block_on(async {
+        // The cluster applies a repeated write once.
+        let is_repeatable = requests.iter().all(|it| {
+            matches!(
+                it,
+                AdminRequest::Status | AdminRequest::Query { .. } | AdminRequest::Write { .. }
+            )
+        });
         let exchange = async {
-            let client = Client::connect(socket).await?;
-            let send = |request| {
-                let mut client = client.clone();
-                async move { client.call(request).await }
-            };
-            try_join_all(requests.iter().map(send)).await
+            loop {
+                let client = match Client::connect(socket).await {
+                    Err(Error::NoDaemon { .. }) if await_reload(socket).await => continue,
+                    // The next daemon may have removed the marker just now.
+                    Err(Error::NoDaemon { .. }) => Client::connect(socket).await?,
+                    connected => connected?,
+                };
+                let send = |request| {
+                    let mut client = client.clone();
+                    async move { client.call(request).await }
+                };
+                match try_join_all(requests.iter().map(send)).await {
+                    Err(Error::NoDaemon { .. }) if is_repeatable && await_reload(socket).await => {}
+                    result => return result,
+                }
+            }
         };
         match tokio::time::timeout(limit, exchange).await {
             Ok(response) => response,

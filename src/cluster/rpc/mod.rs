@@ -41,7 +41,7 @@ mod web_auth;
 #[cfg(test)]
 mod tests;
 
-pub use admin::{Client, call_all_blocking, call_blocking, serve as serve_tools};
+pub use admin::{Client, call_all_blocking, call_blocking, reload_marker, serve as serve_tools};
 pub use authkey::{Secret, authkey, ensure_authkey};
 pub use authorise::{AccessGrant, AuthorizationError, authorise};
 pub use ca::{CertificateSpec, ClusterCa, KeyAndCsr};
@@ -173,7 +173,10 @@ pub enum Error {
         detail: String,
     },
     /// The local daemon does not respond.
-    #[error("failed to reach the daemon at {socket}: {detail}; is `systole daemon` running?")]
+    #[error(
+        "failed to reach the daemon at {socket}: {detail}; is `systole daemon` running? See \
+         `systemctl status systole`"
+    )]
     NoDaemon {
         /// The socket path.
         socket: String,
