@@ -71,6 +71,14 @@ impl OpHistoryEntry {
         })
     }
 
+    /// Whether this is a probe that found its resource running.
+    pub(super) fn is_probe_of_active_resource(&self) -> bool {
+        self.op.task == crate::terms::Verb::Monitor
+            && self.op.interval_ms == 0
+            && self.status == Some(ExecStatus::Done)
+            && [OcfExit::OK, OcfExit::PROMOTED].contains(&self.rc)
+    }
+
     /// Whether the operation is pending.
     pub(super) fn is_pending(&self) -> bool {
         self.status == Some(ExecStatus::Pending)

@@ -79,7 +79,7 @@ impl Inner {
 
     /// Starts an election, after a pre-vote that began at `pre_voted_at`.
     pub(super) async fn campaign(&self, pre_voted_at: Mono) {
-        tracing::info!(node = %self.me, "node {} is starting an election", self.me);
+        tracing::info!(node = %self.me, "this node is starting an election");
         self.record_pre_vote_grant(self.me);
         self.connections.candidacy.supersede();
         self.connections.candidacy.state().campaign = Some(Campaign {

@@ -82,12 +82,17 @@ pub(super) struct Path {
     monitor: Arc<PathMonitor>,
 }
 
+/// Replaces the TLS library's text for a connection that ends with its process.
+const PEER_DISCONNECTED: &str = "the peer has disconnected";
+
 /// A path's health and local address, updated by connection attempts and by requests.
 struct PathMonitor {
     node: NodeId,
     address: SocketAddr,
     health: Mutex<PathHealth>,
     local: Mutex<Option<SocketAddr>>,
+    /// The peer's name, once it is known.
+    peer: Mutex<String>,
 }
 
 impl Path {
@@ -103,6 +108,7 @@ impl Path {
             address,
             health: Mutex::new(PathHealth::new(Mono::now())),
             local: Mutex::default(),
+            peer: Mutex::new(format!("node {node}")),
         });
         let channel = lazy_channel(
             address,
@@ -119,6 +125,11 @@ impl Path {
         });
         tokio::spawn(probe_periodically(Arc::downgrade(&path), members));
         path
+    }
+
+    /// Sets the name by which the log calls the peer.
+    pub(super) fn set_peer_name(&self, name: &str) {
+        name.clone_into(&mut self.monitor.peer.lock().expect("no panic while held"));
     }
 
     /// Sends a request over this path.
@@ -262,7 +273,12 @@ impl PathMonitor {
         }
         // These errors usually mean that the link works and the peer's daemon has exited. The
         // coordinator reports whether that was expected.
-        let closed = ["connection refused", "connection reset", "broken pipe"];
+        let closed = [
+            "connection refused",
+            "connection reset",
+            "broken pipe",
+            PEER_DISCONNECTED,
+        ];
         if closed.iter().any(|it| why.to_lowercase().contains(it)) {
             tracing::info!(peer = %self.node, error = %why, "{} is down: {why}", self.name());
         } else {
@@ -273,7 +289,8 @@ impl PathMonitor {
     fn name(&self) -> String {
         let local = *self.local.lock().expect("no panic while held");
         let local = local.map_or_else(|| "?".to_owned(), |local| local.ip().to_string());
-        format!("path to node {} ({local} -> {})", self.node, self.address)
+        let peer = self.peer.lock().expect("no panic while held");
+        format!("path to {peer} ({local} -> {})", self.address)
     }
 }
 
@@ -294,6 +311,9 @@ impl RequestFailure {
                 .and_then(std::io::Error::get_ref)
                 .is_some_and(|e| e.is::<ConnectError>());
             source = inner.source();
+        }
+        if why.contains("close_notify") {
+            why = PEER_DISCONNECTED.into();
         }
         Self {
             why,

@@ -327,5 +327,10 @@ impl Transport for Peers {
         self.set_addresses(members.values().map(|m| (m.id, m.addresses.clone())));
         let mut by_node = self.inner.by_node.lock().expect("no panic while held");
         by_node.retain(|id, _| members.contains_key(id));
+        for (id, peer) in by_node.iter() {
+            peer.paths
+                .iter()
+                .for_each(|it| it.set_peer_name(members[id].name.as_str()));
+        }
     }
 }

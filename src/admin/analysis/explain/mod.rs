@@ -36,6 +36,8 @@ mod waits;
 
 pub(crate) use waits::describe_cycle;
 
+use std::collections::BTreeSet;
+
 use super::fencing_attempts::FencingAttempts;
 use crate::{
     access::Access,
@@ -45,6 +47,7 @@ use crate::{
     ops::{cluster::cluster_status, node::unknown_node_error},
     policy::{Input, NodeIdx, Outcome, RscIdx, emit::SummaryLine, schedule},
     show::FencingHistoryView,
+    terms::Verb,
 };
 
 /// Input to an explanation: a CIB, the evaluation time and the policy engine's result.
@@ -151,6 +154,27 @@ pub fn summarize_changes(outcome: &Outcome, limit: usize) -> Vec<String> {
             None => found.push((top, vec![*rsc])),
         }
     }
+    // After a reload, a resource only seems stopped until its probe returns.
+    let probes = outcome
+        .graph
+        .actions()
+        .filter(|it| it.task == Verb::Monitor && it.key.ends_with("_monitor_0"));
+    let probed: BTreeSet<&str> = probes
+        .filter_map(|it| Some(it.rsc.as_ref()?.id.base()))
+        .collect();
+    let owners = facts
+        .status()
+        .and_then(|it| it.child("ownership"))
+        .into_iter()
+        .flat_map(|it| it.children());
+    let owned: BTreeSet<&str> = owners
+        .filter_map(|it| it.get("resource")?.split(':').next())
+        .collect();
+    let may_run = |rsc: &RscIdx| {
+        let it = &facts.rscs[*rsc];
+        it.active.is_empty() && probed.contains(it.id.base()) && owned.contains(it.id.base())
+    };
+    found.retain(|(_, parts)| !parts.iter().all(may_run));
     let sentences = found.iter().take(limit);
     let mut sentences: Vec<String> = sentences
         .flat_map(|(top, parts)| summarize_resource(outcome, *top, parts))

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::seeded::{Bug, seeded};
-use crate::terms::{ExecStatus, OcfExit};
+use crate::terms::ExecStatus;
 
 impl CoordinatorMachine {
     pub(super) fn on_cib(
@@ -92,11 +92,7 @@ impl CoordinatorMachine {
     /// record sits in `last_failure`, so a parameter change clears it during the restart. An abort
     /// would then skip the stop after a demotion, or place the stopped resource without stickiness.
     fn clears_probe_record(&self, node: &str, entry: &OpHistoryEntry) -> bool {
-        let is_probe = entry.op.task == Verb::Monitor && entry.op.interval_ms == 0;
-        let found_running = entry.status == Some(ExecStatus::Done)
-            && [OcfExit::OK, OcfExit::PROMOTED].contains(&entry.rc);
-        is_probe
-            && found_running
+        entry.is_probe_of_active_resource()
             && self.has_started(node, |it| {
                 it.task == Task::ClearFailures
                     && it.rsc.as_ref().is_some_and(|rsc| rsc.id == entry.op.rsc)
@@ -150,7 +146,10 @@ impl CoordinatorMachine {
                     let abort = Abort {
                         priority: self.execution(at).priority(at.id) + 1,
                         completion: Completion::Restart,
-                        text: "Event failed",
+                        text: match entry.is_probe_of_active_resource() {
+                            true => "Resource found active",
+                            false => "Event failed",
+                        },
                     };
                     self.transition_mut(at).execution.fail_and_notify(at.id);
                     self.abort(abort, &operation, effects);
