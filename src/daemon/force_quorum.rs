@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use clap::Args;
 use systole_admin::access;
-use systole_admin::ops::cluster::cluster_status;
+use systole_admin::ops::{cluster::cluster_status, former_members};
 
 use crate::backup::{self, admin_failure, warn};
 use crate::cib::{Cib, Command, Op, Origin, Target};
@@ -150,7 +150,10 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
         });
     }
     let facts = read_facts(&state.cib);
-    let held = configuration::hold_resources(&state.cib, &facts, &before_rollback, &config.name);
+    let mut held =
+        configuration::hold_resources(&state.cib, &facts, &before_rollback, &config.name);
+    let others = state.members.values().filter(|it| it.id != config.node);
+    former_members::record(held.configuration.child_or_new("crm_config"), others);
     let mut change = Command::modify("configuration", held.configuration);
     change.op = Op::Replace;
     let comment = format!("quorum forced on {}", config.name);

@@ -17,6 +17,7 @@ pub mod corosync;
 pub mod facts;
 pub mod fail_count;
 mod fence_device;
+pub mod former_members;
 pub mod glue_plugins;
 pub mod load;
 pub(crate) mod masked_load;

@@ -13,6 +13,7 @@ use crate::{
         attribute::{self, AttributeLocation},
         cluster::cluster_status,
         facts::facts_of,
+        former_members,
         object::AttributeSetKind,
         wait,
     },
@@ -142,7 +143,16 @@ pub(super) fn start_all(shell: &mut Shell) -> Result<(), Failure> {
     if !options::boolean(&shell.cib()?, STOP_ALL) {
         return shell.print_line("unchanged: the cluster is not stopped");
     }
+    let (cib, members) = (shell.cib()?, cluster_status(&mut *shell.access)?.members);
+    if !shell.force
+        && let Some(node) = former_members::find_running(&cib, &members)
+    {
+        let text = format!("resources were not started: {node} runs a daemon of the old cluster");
+        let hint = "power it off, or run `systole stop` and `systole join --rejoin` there";
+        return Err(Failure::new(CrmExit::UNSAFE, text).with_hint(hint));
+    }
     set_stop_all(shell, "false", "crm cluster start --all")?;
+    former_members::forget(&mut *shell.access)?;
     shell.settle(true)
 }
 
