@@ -92,6 +92,7 @@ pub(super) struct Router {
     /// When to ask the guard next whether its address gate works; `None` if no resource has a
     /// short lease.
     pub(super) gate_check_at: Option<Mono>,
+    pub(super) incidents: crate::incidents::IncidentRecorder,
     /// Notifies the reload handler that the daemon may restart.
     pub(super) reload: Option<oneshot::Sender<()>>,
     /// Metrics derived from the loop's events.

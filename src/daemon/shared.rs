@@ -47,6 +47,8 @@ pub(super) struct SharedState {
     pub(super) heard: std::sync::Mutex<LastPeerContact>,
     /// The watchdog of this node, if it has one.
     pub(super) watchdog: std::sync::Mutex<Option<guard::WatchdogStatus>>,
+    /// The IP addresses that the gate keeps silent, and since when.
+    pub(super) suspension: std::sync::Mutex<Option<(Vec<String>, crate::clock::Mono)>>,
     /// Whether the daemon may exit.
     pub(super) leave: watch::Sender<bool>,
     /// Clients waiting for a fencing result, by request tag.

@@ -22,6 +22,7 @@ use super::containers::ContainerEnrollment;
 use super::deliver::CoordinatorNotifier;
 use super::event_metrics::EventCounter;
 use super::guard::{self, CachedWatchdogStatus, GuardClient, Journal, RenewalSender};
+use super::incidents::IncidentRecorder;
 use super::remote::{self, RemoteConnections};
 use super::result_writer;
 use super::route::{GuardUpgrade, Inbox, Router};
@@ -190,6 +191,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let archiver = InputArchiver::start(&paths.data)
         .context("failed to start the thread that saves scheduler inputs")?;
     let cache = Mutex::new(SchedulerCache::default());
+    let incidents = IncidentRecorder::start(raft.clone());
+    let recorder = incidents.clone();
     let planner = move |cib: &crate::cib::Cib, before: i64| {
         let mut cache = cache.lock().unwrap_or_else(|poisoned| {
             // A run that panicked may have left the cache inconsistent.
@@ -199,7 +202,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
             cache
         });
         let planned = catch_unwind(AssertUnwindSafe(|| {
-            run_policy_engine(cib, before, &mut cache, &archiver)
+            run_policy_engine(cib, before, &mut cache, &archiver, &recorder)
         }));
         planned.unwrap_or_else(|panic| {
             archiver.enqueue(SchedulerRun {
@@ -371,6 +374,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         watchdog: CachedWatchdogStatus::new(config.watchdog.is_some()),
         gate_check_at: None,
         reload: None,
+        incidents,
         event_counter: EventCounter::default(),
     };
     let inbox = Inbox {
@@ -688,6 +692,7 @@ fn run_policy_engine(
     before: i64,
     cache: &mut SchedulerCache,
     archiver: &InputArchiver,
+    incidents: &IncidentRecorder,
 ) -> Graph {
     let now_s = wall_s();
     let input = policy::Input {
@@ -698,6 +703,7 @@ fn run_policy_engine(
     let started_at = boot_us();
     let mut outcome = policy::schedule_cached(cib.root(), &input, cache);
     counts::DECISION.observe_duration(Duration::from_micros(boot_us() - started_at));
+    incidents.check_multiple_active(&outcome.facts);
     let fingerprint =
         (!outcome.graph.is_empty()).then(|| scheduler_inputs::fingerprint(&outcome.graph));
     let (blocked, invalid) = check_graph(&mut outcome.graph, cib);

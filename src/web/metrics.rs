@@ -16,6 +16,7 @@ use crate::clock::{self, Mono};
 use crate::counts::MetricFamily;
 use crate::process::Usage;
 use crate::rpc::{ClusterMetricsExporters, ClusterStatus, MetricsSettings, Paths};
+use systole_admin::analysis::incidents::IncidentKind;
 use systole_admin::analysis::service::{
     AvailabilityChange, offline_nodes, recorded_changes, services,
 };
@@ -386,11 +387,13 @@ impl Metrics {
 fn observation(at: Mono, cib: &Cib, with_history: bool) -> Observation {
     let facts = facts_of(cib);
     let (now, now_ms) = (Mono::now(), clock::wall_ms());
+    let to_mono = |ms: i64| now.minus(u64::try_from(now_ms.saturating_sub(ms)).unwrap_or(0));
+    let suspensions = IncidentKind::Suspension.recorded(cib.status());
     let convert = |change: AvailabilityChange| RecordedChange {
         node: change.node,
         is_exact: change.is_exact,
         became_available: change.became_available,
-        earliest: now.minus(u64::try_from(now_ms.saturating_sub(change.earliest_ms)).unwrap_or(0)),
+        earliest: to_mono(change.earliest_ms),
     };
     let history = with_history.then(|| recorded_changes(&facts));
     let history = history.into_iter().flatten();
@@ -398,6 +401,12 @@ fn observation(at: Mono, cib: &Cib, with_history: bool) -> Observation {
         at,
         services: services(cib, &facts, None),
         offline_nodes: offline_nodes(&facts),
+        suspensions: suspensions
+            .map(|it| {
+                let from = to_mono(it.from_ms);
+                (it, from)
+            })
+            .collect(),
         history: history
             .map(|(id, changes)| (id, changes.into_iter().map(convert).collect()))
             .collect(),

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::Mono;
 use crate::counts::{MetricFamily, MetricKind};
+use systole_admin::analysis::incidents::Incident;
 use systole_admin::analysis::service::{Service, ServiceState, Services};
 
 /// Time without a heartbeat after which a node counts as unresponsive. It is above the heartbeat
@@ -37,11 +38,21 @@ pub(super) struct Observation {
     pub(super) at: Mono,
     pub(super) services: Services,
     pub(super) offline_nodes: BTreeSet<String>,
+    /// Each node's latest suspension of IP addresses, with its beginning on this clock.
+    pub(super) suspensions: Vec<(Incident, Mono)>,
     /// The operation history by service; required only if [`OutageTracker::needs_history`].
     pub(super) history: BTreeMap<String, Vec<RecordedChange>>,
 }
 
 impl Observation {
+    fn suspension_of(&self, id: &String) -> Option<&(Incident, Mono)> {
+        let own = self
+            .suspensions
+            .iter()
+            .filter(|(it, _)| it.resources.contains(id));
+        own.max_by_key(|(it, _)| it.from_ms)
+    }
+
     /// Whether a service is down and may have run before. Fencing erases a node's history, so any
     /// offline node may have run it.
     fn shows_outage(&self, service: &Service) -> bool {
@@ -112,6 +123,10 @@ struct TrackedService {
     available_since: Mono,
     /// Total duration of the outages that have ended.
     sum_ms: u64,
+    /// Beginning and end of the last outage.
+    last_outage: (Mono, Mono),
+    /// The recorded beginning of the last suspension that was counted.
+    last_suspension_ms: i64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -158,7 +173,13 @@ impl QuorumLoss {
         let stops = history
             .iter()
             .filter(|it| !it.became_available && service.on.contains(&it.node))
-            .filter(|it| !it.is_exact || it.earliest >= service.available_since);
+            .filter(|it| {
+                it.earliest.plus(if it.is_exact {
+                    0
+                } else {
+                    HISTORY_RESOLUTION_MS
+                }) >= service.available_since
+            });
         let stop = stops.max_by_key(|it| it.earliest)?;
         let earliest = stop.earliest;
         if stop.is_exact {
@@ -270,6 +291,21 @@ impl TrackedService {
         }
         (self.state, self.availability) = (service.state, next);
         recovered
+    }
+
+    /// Counts the part of a new suspension that precedes the outage to which it may have led.
+    fn count_suspension(&mut self, update: &Update<'_>) -> Option<(Mono, Mono)> {
+        let (incident, from) = update.observation.suspension_of(&update.service.id)?;
+        if update.service.is_down() || incident.from_ms <= self.last_suspension_ms {
+            return None;
+        }
+        self.last_suspension_ms = incident.from_ms;
+        let mut until = from.plus(incident.duration_ms);
+        if self.last_outage.1 > *from {
+            until = until.min(self.last_outage.0);
+        }
+        self.sum_ms += until.since(*from);
+        (until > *from).then_some((*from, until))
     }
 
     /// Whether the majority restarted the service in CIB versions that this node never received.
@@ -402,6 +438,10 @@ impl OutageTracker {
                     on: Vec::new(),
                     available_since: now,
                     sum_ms: 0,
+                    last_outage: Default::default(),
+                    last_suspension_ms: observation
+                        .suspension_of(id)
+                        .map_or(0, |(it, _)| it.from_ms),
                 });
             let has_run = !tracked.on.is_empty();
             let update = Update {
@@ -411,7 +451,13 @@ impl OutageTracker {
                 quorum_loss,
                 may_be_restart,
             };
-            if let Some((from, until)) = tracked.update(&update).filter(|_| has_run) {
+            let recovered = tracked.update(&update).filter(|_| has_run);
+            tracked.last_outage = recovered.unwrap_or(tracked.last_outage);
+            for (from, until) in tracked
+                .count_suspension(&update)
+                .into_iter()
+                .chain(recovered)
+            {
                 self.ended.push(Outage {
                     service: id.clone(),
                     from,

@@ -52,6 +52,10 @@ pub enum DashboardResourceState {
     Down,
     /// The named member primitive is not running.
     PartDown(String),
+    /// An IP address that is configured, but silent.
+    Suspended,
+    /// Meant for one node, but active on several.
+    MultiplyActive,
     /// Running, with a recorded failure.
     Failed,
     /// Running.
@@ -258,6 +262,12 @@ fn health_and_state(
     if facts.rscs[rsc].flags.removed {
         return (DashboardHealth::Warn, DashboardResourceState::Removed);
     }
+    if leaves
+        .iter()
+        .any(|it| super::incidents::is_multiply_active(facts, *it))
+    {
+        return (DashboardHealth::Bad, DashboardResourceState::MultiplyActive);
+    }
     let members = services_of(facts, rsc, services);
     let Some(worst) = decisive_service(&members) else {
         return (DashboardHealth::Meant, DashboardResourceState::Told);
@@ -271,6 +281,7 @@ fn health_and_state(
         ServiceState::Failed | ServiceState::Down => {
             DashboardResourceState::PartDown(worst.id.clone())
         }
+        ServiceState::Suspended => DashboardResourceState::Suspended,
         ServiceState::Stopping => DashboardResourceState::Stopping,
         ServiceState::Starting => DashboardResourceState::Starts,
         ServiceState::Degraded => DashboardResourceState::Failed,

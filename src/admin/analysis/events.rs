@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::incidents::IncidentKind;
 use crate::{
     access::Access,
     failure::Failure,
@@ -87,10 +88,24 @@ pub fn load_daemon_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRec
     let status = cluster_status(access)?;
     let fencing = FencingHistoryView::fetch(Some(&status));
     let fenced = fencing.records().iter().filter_map(fencing_event);
+    let cib = access.cib()?;
+    let overlaps = IncidentKind::MultipleActive
+        .recorded(cib.status())
+        .map(|it| ClusterEventRecord {
+            time_s: it.from_ms / 1000,
+            kind: ClusterEventKind::Operation,
+            number: 0,
+            text: it.describe_overlap(),
+            about: [it.resources, it.nodes].concat(),
+            failed: true,
+            routine: false,
+            took_ms: None,
+        });
     Ok(changes
         .iter()
         .map(config_change_event)
         .chain(fenced)
+        .chain(overlaps)
         .collect())
 }
 

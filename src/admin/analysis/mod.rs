@@ -11,6 +11,7 @@ pub mod events;
 pub mod explain;
 pub mod fencing_attempts;
 pub mod forecast;
+pub mod incidents;
 pub mod pair;
 pub(crate) mod pending_ops;
 pub mod problems;

@@ -5,6 +5,7 @@ use super::{
     degraded,
     explain::{self, ExplainContext},
     fencing_attempts::FencingAttempts,
+    incidents::IncidentKind,
     pending_ops, readiness,
     service::pending_state,
 };
@@ -17,11 +18,14 @@ use crate::{
     },
     rpc::ClusterStatus,
     show::{self, PageEntry, Protection},
-    terms::{ExecStatus, OcfExit, OpKey, Role},
+    terms::{DateTime, ExecStatus, OcfExit, OpKey, Role},
 };
 
 /// Seconds after which an operation in progress is listed as a problem.
 const SLOW_OPERATION_S: i64 = 10;
+
+/// Seconds for which a resource that was active on several nodes stays listed.
+const OVERLAP_SHOWN_S: i64 = 86_400;
 
 /// One problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,6 +120,21 @@ pub fn find_problems(
             slow_operation_problem(facts, rsc).or_else(|| leftover_problem(facts, rsc))
         }));
     }
+    let overlaps = IncidentKind::MultipleActive.recorded(cib.status());
+    found.extend(
+        overlaps
+            .filter(|it| facts.now_s - it.from_ms / 1000 < OVERLAP_SHOWN_S)
+            .map(|it| ClusterProblem {
+                what: "cluster".into(),
+                why: format!(
+                    "{} at {}: check the data",
+                    it.describe_overlap(),
+                    DateTime::from_epoch(it.from_ms / 1000)
+                ),
+                is_sentence: true,
+                look: "crm doctor".into(),
+            }),
+    );
     // Without quorum, the record may be outdated.
     let faults = readiness::current_faults(cib)
         .into_iter()

@@ -31,6 +31,8 @@ pub enum ServiceState {
     Failed,
     /// Should run, but does not.
     Down,
+    /// An IP address that the responding node keeps silent, because its short lease has expired.
+    Suspended,
     /// A stop or demotion is in progress.
     Stopping,
     /// A start or promotion is in progress.
@@ -55,6 +57,7 @@ impl ServiceState {
             Self::Blocked => "blocked",
             Self::Failed => "failed",
             Self::Down => "down",
+            Self::Suspended => "suspended",
             Self::Stopping => "stopping",
             Self::Starting => "starting",
             Self::Degraded => "degraded",
@@ -106,6 +109,13 @@ pub fn services(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Se
         let mut service = evaluate(facts, id, &instances, &waiting);
         if let Some(cluster) = cluster.filter(|cluster| !cluster.quorate) {
             limit_to_local_node(&mut service, cluster);
+        }
+        let mut suspended = cluster
+            .and_then(|it| it.more["suspended"].as_array())
+            .into_iter()
+            .flatten();
+        if service.is_available() && suspended.any(|it| it == id) {
+            (service.state, service.available_on) = (ServiceState::Suspended, Vec::new());
         }
         (id.to_owned(), service)
     });

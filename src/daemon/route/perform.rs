@@ -4,9 +4,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use systole_admin::analysis::incidents::{Incident, IncidentKind};
+
 use super::Router;
-use crate::clock::Mono;
+use crate::clock::{Mono, wall_ms};
 use crate::deliver;
+use crate::executor;
 use crate::fencer;
 use crate::node::{Effect, Lease};
 use crate::raft::ClientWrite;
@@ -22,10 +25,44 @@ const CATCH_UP_RETRY_DELAY: Duration = Duration::from_millis(100);
 const GUARD_RESPAWN_INTERVAL_MS: u64 = 2_000;
 
 impl Router {
+    /// Keeps a suspension for the status while it lasts, and records it when it ends.
+    fn track_suspension(&self, event: &executor::Event) {
+        let mut suspension = self.shared.suspension.lock().expect("lock is not poisoned");
+        match event {
+            executor::Event::Suspend(addresses) => {
+                let since = suspension.as_ref().map_or(Mono::now(), |it| it.1);
+                *suspension = Some((
+                    addresses.iter().map(|it| it.base().to_owned()).collect(),
+                    since,
+                ));
+            }
+            executor::Event::Resume | executor::Event::StopSuspended
+                if let Some((resources, since)) = suspension.take() =>
+            {
+                let duration_ms = Mono::now().since(since);
+                let from_ms = wall_ms().saturating_sub_unsigned(duration_ms);
+                let nodes = vec![self.name.to_string()];
+                self.incidents.record(
+                    IncidentKind::Suspension,
+                    Incident {
+                        resources,
+                        nodes,
+                        from_ms,
+                        duration_ms,
+                    },
+                );
+            }
+            _ => {}
+        }
+    }
+
     pub(super) async fn perform(&mut self, effect: Effect) {
         match effect {
             Effect::Coordinator(event) => self.coordinator.send(event),
-            Effect::Executor(event) => self.executor.send(event).await,
+            Effect::Executor(event) => {
+                self.track_suspension(&event);
+                self.executor.send(event).await;
+            }
             Effect::Fencer(event) => self.fencer.send(event).await,
             Effect::Presence(event) => self.presence.send(event).await,
             Effect::Attributes(event) => self.attributes.send(event).await,

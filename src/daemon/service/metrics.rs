@@ -18,10 +18,21 @@ impl Service {
     pub(super) fn collect_metrics(&self) -> MetricsResponse {
         let (state, now) = (self.raft.local(), Mono::now());
         let cib = self.local_cib();
-        let suffix = if self.is_isolated() { " alone" } else { "" };
+        let is_suspended = self
+            .shared
+            .suspension
+            .lock()
+            .expect("lock is not poisoned")
+            .is_some();
+        let suffix = match (self.is_isolated(), is_suspended) {
+            (true, _) => " alone",
+            (_, true) => " suspended",
+            _ => "",
+        };
         let heard = self.shared.heard.lock().expect("lock is not poisoned");
         let heard = heard.iter().filter_map(|(id, at)| {
-            let member = state.members.get(id)?;
+            // The entry for this node dates from when it last led.
+            let member = state.members.get(id).filter(|it| it.id != self.me)?;
             Some((member.name.clone(), now.since(*at)))
         });
         let lease = MetricFamily::gauge(

@@ -77,6 +77,12 @@ impl Service {
             .filter(|(id, _)| view.unheard.contains(id))
             .map(|(id, end)| serde_json::json!({"id": id, "lease_left_ms": end.since(now)}))
             .collect();
+        let suspension = self
+            .shared
+            .suspension
+            .lock()
+            .expect("lock is not poisoned")
+            .clone();
         status.quorate = view.held;
         status.more = serde_json::json!({
             "alone": self.is_isolated(),
@@ -96,6 +102,7 @@ impl Service {
                 "plan_failure": coordinator.plan_failure,
             },
             "timing": self.timing,
+            "suspended": suspension.map(|(addresses, _)| addresses),
             "executor": { "running": running },
             "leaving": self.shutdown_handle.wait_reason(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
