@@ -61,11 +61,13 @@ pub(crate) enum UiActionKind {
     Standby,
     Online,
     Fence,
+    /// The confirmation that a lost node is off.
+    ConfirmOff,
     Rollback,
 }
 
 impl UiActionKind {
-    const ALL: [UiActionKind; 14] = [
+    const ALL: [UiActionKind; 15] = [
         UiActionKind::Move,
         UiActionKind::Switchover,
         UiActionKind::Ban,
@@ -79,6 +81,7 @@ impl UiActionKind {
         UiActionKind::Standby,
         UiActionKind::Online,
         UiActionKind::Fence,
+        UiActionKind::ConfirmOff,
         UiActionKind::Rollback,
     ];
 
@@ -98,8 +101,13 @@ impl UiActionKind {
             Self::Standby => "standby",
             Self::Online => "online",
             Self::Fence => "fence",
+            Self::ConfirmOff => "confirm-off",
             Self::Rollback => "rollback",
         }
+    }
+
+    fn needs_typed_name(self) -> bool {
+        matches!(self, Self::Fence | Self::ConfirmOff)
     }
 
     fn is_move(self) -> bool {
@@ -111,6 +119,7 @@ impl UiActionKind {
         match self {
             Self::Cleanup => UiPermission::CleanUp,
             Self::Fence => UiPermission::Fence,
+            Self::ConfirmOff => UiPermission::ConfirmOff,
             _ => UiPermission::Configure,
         }
     }
@@ -175,6 +184,7 @@ impl UiAction {
                     UiActionKind::Maintenance => NodeOperation::Maintenance,
                     UiActionKind::EndMaintenance => NodeOperation::Ready,
                     UiActionKind::Fence => NodeOperation::Fence,
+                    UiActionKind::ConfirmOff => NodeOperation::Confirm,
                     _ => return None,
                 },
             },
@@ -326,7 +336,7 @@ pub(super) fn handle_request(
     }
     let check_confirmation = || match &action.target {
         ActionTarget::Node(name)
-            if action.kind == UiActionKind::Fence && form.get("sure") != Some(name) =>
+            if action.kind.needs_typed_name() && form.get("sure") != Some(name) =>
         {
             Err(FormRejection::new(
                 CrmExit::UNSAFE,
@@ -444,6 +454,12 @@ fn render_form(
             let sentence = locale.is_deferred(&action.preview_subject(locale, form));
             (DashboardHealth::Warn.into(), sentence, None)
         }
+        // The plan assumes that the confirmation is true.
+        Ok(_) if action.kind == UiActionKind::ConfirmOff => (
+            DashboardHealth::Warn.into(),
+            action.preview_subject(locale, form),
+            Some(SourcedText::Localized(locale.confirm_off_help().to_owned())),
+        ),
         Ok(plan) => {
             let (health, sentence) =
                 describe_effect(locale, &action.preview_subject(locale, form), plan);
@@ -484,6 +500,7 @@ fn render_form(
 fn action_help(locale: Locale, action: &UiAction) -> Option<&'static str> {
     Some(match (action.kind, &action.target) {
         (UiActionKind::Fence, _) => locale.fencing_help(),
+
         (UiActionKind::Switchover, _) => locale.switchover_help(),
         (UiActionKind::Standby, _) => locale.standby_help(),
         (UiActionKind::Maintenance, ActionTarget::Node(_)) => locale.node_maintenance_help(),
@@ -540,7 +557,7 @@ fn render_fields(
                 }
             }
         }
-        @if action.kind == UiActionKind::Fence && let ActionTarget::Node(node) = &action.target {
+        @if action.kind.needs_typed_name() && let ActionTarget::Node(node) = &action.target {
             label.field {
                 (locale.type_node_name()) " "
                 input name="sure" required autocomplete="off" autocapitalize="off" spellcheck="false" size="20"

@@ -57,7 +57,7 @@ pub(super) fn render_detail(context: &mut PageContext, name: &str) -> Result<Pag
     let health = node.map_or(DashboardHealth::Unsure, |it| it.mood);
     let sentence = answers.first().cloned().unwrap_or_default();
     let state = &explain_context.outcome.facts.nodes[explain_context.find_node(name)?];
-    let kinds = [
+    let mut kinds = vec![
         if state.standby {
             UiActionKind::Online
         } else {
@@ -70,6 +70,7 @@ pub(super) fn render_detail(context: &mut PageContext, name: &str) -> Result<Pag
         },
         UiActionKind::Fence,
     ];
+    kinds.extend((state.unclean && !state.online).then_some(UiActionKind::ConfirmOff));
     let reason = html! {
         @for line in answers.iter().skip(1) { p { (crm_message(line)) } }
         (render_buttons(context, &ActionTarget::Node(name.to_owned()), &kinds))

@@ -9,6 +9,7 @@ use super::components::{
     render_hint, render_icon, resource_link, shell_command, status_badge, tile, two_columns,
 };
 use super::layout::{PageContent, capitalize};
+use super::objects::render_add_buttons;
 use super::snapshot::PageContext;
 use super::strings::StoppedServices;
 use crate::i18n::Locale;
@@ -18,6 +19,7 @@ use systole_admin::analysis::dashboard::{
 use systole_admin::analysis::events::load_events;
 use systole_admin::analysis::forecast::DrillResult;
 use systole_admin::analysis::problems::ClusterProblem;
+use systole_admin::change::form::ObjectKind;
 use systole_admin::show::Protection;
 
 /// Maximum number of services shown. The others are listed in a separate view, because the overview
@@ -46,7 +48,7 @@ pub(super) fn render_view(context: &mut PageContext) -> PageContent {
     let has_resources = !dashboard.resources.is_empty();
     let left = html! {
         (render_problems(locale, &dashboard.troubles, quorate))
-        @if has_resources { (render_services(locale, dashboard)) } @else { (render_getting_started(locale)) }
+        @if has_resources { (render_services(locale, dashboard)) } @else { (render_getting_started(context)) }
     };
     let recent = html! {
         @match &events {
@@ -355,7 +357,8 @@ pub(super) fn render_nodes(locale: Locale, dashboard: &ClusterDashboard) -> Mark
     )
 }
 
-fn render_getting_started(locale: Locale) -> Markup {
+fn render_getting_started(context: &PageContext) -> Markup {
+    let locale = context.locale;
     let steps = html! {
         ol.steps {
             li.stack {
@@ -367,19 +370,16 @@ fn render_getting_started(locale: Locale) -> Markup {
             }
             li.stack {
                 h3 { (locale.configure_fencing()) }
+                (render_add_buttons(context, &[ObjectKind::FenceDevice]))
                 p { (locale.or_disable_fencing()) }
                 p { (shell_command("crm configure property stonith-enabled=false")) }
             }
             li.stack {
                 h3 { (locale.add_virtual_ip()) }
+                (render_add_buttons(context, &[ObjectKind::Resource]))
                 p { (shell_command("crm configure primitive vip ocf:systole:IPaddr2 params ip=192.0.2.100 op monitor interval=5s")) }
             }
         }
     };
-    tile(
-        "steps",
-        locale.getting_started(),
-        locale.in_a_shell(),
-        &steps,
-    )
+    tile("steps", locale.getting_started(), "", &steps)
 }

@@ -24,6 +24,8 @@ pub(super) enum UiPermission {
     CleanUp,
     /// Fencing a node.
     Fence,
+    /// Confirming that a node is off.
+    ConfirmOff,
 }
 
 impl UiPermission {
@@ -52,6 +54,9 @@ impl UiPermission {
                 node: None,
                 refresh: false,
             },
+            Self::ConfirmOff => AdminRequest::Confirm {
+                node: String::new(),
+            },
             Self::Fence => AdminRequest::Fence {
                 node: String::new(),
                 action: Action::Reboot,
@@ -68,7 +73,10 @@ impl PageContext {
     /// The reason, as shown beside the disabled button.
     pub(super) fn check_allowed(&self, permission: UiPermission) -> Result<(), Markup> {
         self.check_permission(permission)?;
-        if !self.status().quorate {
+        // In two-node mode, the confirmation is what restores quorum.
+        let needs_quorum = permission != UiPermission::ConfirmOff
+            || !systole_admin::change::is_two_node_mode(Some(self.status()));
+        if needs_quorum && !self.status().quorate {
             return Err(html! { (self.locale.changes_need_quorum()) });
         }
         Ok(())

@@ -22,6 +22,7 @@ texts! {
             UiActionKind::Standby => "Standby",
             UiActionKind::Online => "Bring online",
             UiActionKind::Fence => "Fence",
+            UiActionKind::ConfirmOff => "Confirm that it is off",
             UiActionKind::Rollback => "Roll back",
         }
         de { kind:
@@ -38,6 +39,7 @@ texts! {
             UiActionKind::Standby => "Standby",
             UiActionKind::Online => "Online schalten",
             UiActionKind::Fence => "Fencing auslösen",
+            UiActionKind::ConfirmOff => "Ausschalten bestätigen",
             UiActionKind::Rollback => "Zurückrollen",
         }
         zh { kind:
@@ -54,6 +56,7 @@ texts! {
             UiActionKind::Standby => "待机",
             UiActionKind::Online => "上线",
             UiActionKind::Fence => "隔离",
+            UiActionKind::ConfirmOff => "确认已关机",
             UiActionKind::Rollback => "回滚",
         }
     }
@@ -73,6 +76,7 @@ texts! {
             UiActionKind::Standby => "Put in standby",
             UiActionKind::Online => "Bring online",
             UiActionKind::Fence => "Fence",
+            UiActionKind::ConfirmOff => "Confirm that it is off",
             UiActionKind::Rollback => "Roll back",
         }
         de { kind:
@@ -89,6 +93,7 @@ texts! {
             UiActionKind::Standby => "In Standby setzen",
             UiActionKind::Online => "Online schalten",
             UiActionKind::Fence => "Fencing auslösen",
+            UiActionKind::ConfirmOff => "Ausschalten bestätigen",
             UiActionKind::Rollback => "Zurückrollen",
         }
         zh { kind:
@@ -105,6 +110,7 @@ texts! {
             UiActionKind::Standby => "设为待机",
             UiActionKind::Online => "上线",
             UiActionKind::Fence => "隔离",
+            UiActionKind::ConfirmOff => "确认已关机",
             UiActionKind::Rollback => "回滚",
         }
     }
@@ -124,6 +130,7 @@ texts! {
             UiActionKind::Standby => "Putting {target} in standby",
             UiActionKind::Online => "Bringing {target} online",
             UiActionKind::Fence => "Fencing {target}",
+            UiActionKind::ConfirmOff => "Confirming that {target} is off",
             UiActionKind::Rollback => "Rolling back to the configuration after change {target}",
         }
         de { kind:
@@ -140,6 +147,7 @@ texts! {
             UiActionKind::Standby => "Der Wechsel von {target} in den Standby",
             UiActionKind::Online => "Das Onlineschalten von {target}",
             UiActionKind::Fence => "Das Fencing von {target}",
+            UiActionKind::ConfirmOff => "Bestätigen, dass {target} ausgeschaltet ist",
             UiActionKind::Rollback => "Der Rollback auf die Konfiguration nach Änderung {target}",
         }
         zh { kind:
@@ -156,6 +164,7 @@ texts! {
             UiActionKind::Standby => "将 {target} 设为待机",
             UiActionKind::Online => "将 {target} 上线",
             UiActionKind::Fence => "隔离 {target} ",
+            UiActionKind::ConfirmOff => "确认 {target} 已关机",
             UiActionKind::Rollback => "回滚到更改 {target} 之后的配置",
         }
     }
@@ -185,6 +194,11 @@ texts! {
         de "Der Knoten wird aus- und wieder eingeschaltet. Seine Ressourcen starten auf anderen \
              Knoten, sobald er ausgeschaltet ist."
         zh "该节点将被断电重启。断电后，其资源会立即在其他节点上启动。"
+    }
+    confirm_off_help {
+        en "Its resources start on other nodes at once. If it still runs, they run twice and shared data is destroyed."
+        de "Seine Ressourcen starten sofort auf anderen Knoten. Läuft er noch, laufen sie doppelt und gemeinsame Daten werden zerstört."
+        zh "其资源会立即在其他节点上启动。若该节点仍在运行，资源将重复运行并损坏共享数据。"
     }
     switchover_help {
         en "The promoted instance is demoted, and the chosen one is promoted. When the duration \
