@@ -7,7 +7,7 @@ use super::incidents::IncidentKind;
 use crate::{
     access::Access,
     failure::Failure,
-    fencer::{Action, Record, State},
+    fencer::{Action, MANUAL_CONFIRMATION_DELEGATE, Record, State},
     ops::{cluster::cluster_status, config_history::fetch_entries},
     raft::HistoryEntry,
     rpc::AdminRequest,
@@ -39,6 +39,60 @@ pub struct ClusterEventRecord {
     pub routine: bool,
     /// Execution time of the agent, if known.
     pub took_ms: Option<u64>,
+    /// The parts of `text`, for other languages.
+    pub detail: EventDetail,
+}
+
+/// What happened in an event.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EventDetail {
+    /// A configuration change.
+    Change {
+        /// Its author; `None` for the cluster itself.
+        user: Option<String>,
+        /// The ids of the changed objects.
+        objects: Vec<String>,
+        /// The author's comment.
+        comment: String,
+    },
+    /// A fencing.
+    Fencing {
+        /// `reboot`, `off`, `on`, or `confirm` for an operator's confirmation.
+        action: &'static str,
+        /// The fenced node.
+        target: String,
+        /// The node or user that did it.
+        by: String,
+        /// Why it failed, if it did.
+        result: String,
+    },
+    /// A resource operation.
+    Operation {
+        /// The action, or `probe`.
+        task: String,
+        /// The resource.
+        rsc: String,
+        /// The node.
+        node: String,
+        /// The result, with the exit reason.
+        result: String,
+    },
+    /// Resources ran on several nodes at once.
+    Overlap {
+        /// Their ids.
+        resources: Vec<String>,
+        /// The nodes.
+        nodes: Vec<String>,
+    },
+    /// A transition.
+    Transition,
+}
+
+impl EventDetail {
+    /// Whether a probe found its resource running, which is unexpected but no failure.
+    pub fn is_probe_of_active_resource(&self) -> bool {
+        matches!(self, Self::Operation { task, result, .. } if task == "probe" && matches!(result.as_str(), "ok" | "promoted"))
+    }
 }
 
 /// The type of an event.
@@ -96,7 +150,11 @@ pub fn load_daemon_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRec
             kind: ClusterEventKind::Operation,
             number: 0,
             text: it.describe_overlap(),
-            about: [it.resources, it.nodes].concat(),
+            about: [&it.resources[..], &it.nodes].concat(),
+            detail: EventDetail::Overlap {
+                resources: it.resources,
+                nodes: it.nodes,
+            },
             failed: true,
             routine: false,
             took_ms: None,
@@ -159,13 +217,9 @@ pub fn operation_event(node: &str, rsc: &str, op: &Element) -> Option<ClusterEve
         ms => format!(" every {}", crate::terms::span::readable(ms.unsigned_abs())),
     };
     let name = if probe { "probe" } else { task };
-    let mut text = format!(
-        "{name} of {rsc} on {node}{every}: {}",
-        result.to_lowercase()
-    );
-    if let Some(reason) = op.get("exit-reason").filter(|reason| !reason.is_empty()) {
-        text.push_str(&format!(" ({reason})"));
-    }
+    let reason = op.get("exit-reason").filter(|reason| !reason.is_empty());
+    let result = result.to_lowercase() + &reason.map(|it| format!(" ({it})")).unwrap_or_default();
+    let mut text = format!("{name} of {rsc} on {node}{every}: {result}");
     if let Some(ms) = number("exec-time") {
         text.push_str(&format!(", {ms} ms"));
     }
@@ -176,6 +230,12 @@ pub fn operation_event(node: &str, rsc: &str, op: &Element) -> Option<ClusterEve
         time_s,
         kind: ClusterEventKind::Operation,
         number: call_id,
+        detail: EventDetail::Operation {
+            task: name.into(),
+            rsc: rsc.into(),
+            node: node.into(),
+            result,
+        },
         text,
         about,
         failed: is_unexpected_result(op, rc, status),
@@ -191,7 +251,8 @@ fn is_unexpected_result(op: &Element, rc: i32, status: Option<ExecStatus>) -> bo
     !matches!(status, Some(ExecStatus::Done) | None) || OcfExit(rc).effective().0 != expected_rc
 }
 
-fn config_change_event(entry: &HistoryEntry) -> ClusterEventRecord {
+/// Converts a configuration change to an event.
+pub fn config_change_event(entry: &HistoryEntry) -> ClusterEventRecord {
     let objects = entry.objects.iter().map(|object| object.id.clone());
     let node = Some(entry.node.clone()).filter(|node| !node.is_empty());
     ClusterEventRecord {
@@ -199,6 +260,13 @@ fn config_change_event(entry: &HistoryEntry) -> ClusterEventRecord {
         kind: ClusterEventKind::Change,
         number: i64::try_from(entry.number).unwrap_or(i64::MAX),
         text: format_summary(entry),
+        detail: EventDetail::Change {
+            user: Some(entry.user.clone())
+                .filter(|it| !it.is_empty())
+                .or(entry.uid.map(|it| format!("uid {it}"))),
+            objects: objects.clone().collect(),
+            comment: entry.comment.clone(),
+        },
         about: objects.chain(node).collect(),
         failed: false,
         routine: false,
@@ -207,7 +275,7 @@ fn config_change_event(entry: &HistoryEntry) -> ClusterEventRecord {
 }
 
 /// Converts a completed fencing operation to an event.
-fn fencing_event(record: &Record) -> Option<ClusterEventRecord> {
+pub fn fencing_event(record: &Record) -> Option<ClusterEventRecord> {
     let action = match record.action {
         Action::On => "unfencing",
         Action::Off => "turning off",
@@ -224,9 +292,19 @@ fn fencing_event(record: &Record) -> Option<ClusterEventRecord> {
     let reason = record.reason.as_ref();
     let reason = reason.map_or(String::new(), |why| format!(" ({why})"));
     let state = record.state.as_str();
+    let (done, done_by) = match record.delegate.as_deref() {
+        Some(MANUAL_CONFIRMATION_DELEGATE) => ("confirm", client.as_str()),
+        delegate => (record.action.as_str(), delegate.unwrap_or(origin.as_str())),
+    };
     Some(ClusterEventRecord {
         time_s: record.completed_ms? / 1000,
         kind: ClusterEventKind::Fencing,
+        detail: EventDetail::Fencing {
+            action: done,
+            target: target.to_string(),
+            by: done_by.into(),
+            result: record.reason.clone().unwrap_or_default(),
+        },
         number: 0,
         text: format!("{action} of {target}{by} for {client}@{origin}: {state}{reason}"),
         about: vec![target.to_string(), origin.to_string()],

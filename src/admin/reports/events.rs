@@ -18,7 +18,7 @@ use super::{
 use crate::{
     access::Access,
     analysis::events::{
-        ClusterEventKind, ClusterEventRecord, OperationEvents, collect_operations,
+        ClusterEventKind, ClusterEventRecord, EventDetail, OperationEvents, collect_operations,
         load_daemon_events,
     },
     cib::Cib,
@@ -169,6 +169,7 @@ fn transitions(
             failed: false,
             routine: false,
             took_ms: None,
+            detail: EventDetail::Transition,
         });
     }
     events

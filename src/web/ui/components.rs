@@ -7,7 +7,6 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use crate::i18n::Locale;
 use crate::terms::DateTime;
 use systole_admin::analysis::dashboard::DashboardHealth;
-use systole_admin::analysis::events::ClusterEventRecord;
 
 /// Length above which a name may wrap.
 const WRAP_THRESHOLD: usize = 20;
@@ -227,25 +226,6 @@ pub(super) fn action_button(text: &str, command: &str, path: &str) -> Markup {
 /// Renders two columns, side by side if there is room.
 pub(super) fn two_columns(left: &Markup, right: &Markup) -> Markup {
     html! { div.cols { div.col { (left) } div.col { (right) } } }
-}
-
-/// Renders a list of events, which the caller passes newest first.
-pub(super) fn event_list<'e>(
-    events: impl Iterator<Item = &'e ClusterEventRecord>,
-    format: &str,
-) -> Markup {
-    html! {
-        ol.log {
-            @for event in events {
-                li {
-                    (render_time(event.time_s, format))
-                    span {
-                        @if event.failed { (status_badge(DashboardHealth::Bad, crm_message(&event.text))) } @else { (crm_message(&event.text)) }
-                    }
-                }
-            }
-        }
-    }
 }
 
 /// Renders a tile of shell commands with their descriptions.

@@ -2,10 +2,11 @@
 
 use super::changes::author_name;
 use super::components::SourcedText;
+use super::events::describe;
 use crate::event_log::{EventLogEntry, EventLogKind};
-use crate::fencer::{Action, Record, State};
+use crate::fencer::Record;
 use crate::i18n::Locale;
-use systole_admin::analysis::events::ClusterEventRecord;
+use systole_admin::analysis::events::{ClusterEventRecord, config_change_event, fencing_event};
 use systole_admin::ops::config_history::HistoryEntry;
 
 /// Quiet period after which the next event starts a new incident.
@@ -60,19 +61,7 @@ impl TimelineEvent {
     /// Creates the event for a configuration change.
     pub(super) fn from_change(locale: Locale, entry: &HistoryEntry) -> Self {
         let objects: Vec<String> = entry.objects.iter().map(|it| it.id.clone()).collect();
-        let by = author_name(locale, entry);
-        let text = match (entry.comment.as_str(), objects.len()) {
-            // For a change that the cluster made itself, the comment is a complete description.
-            (comment, _) if !comment.is_empty() && entry.user.is_empty() && entry.uid.is_none() => {
-                SourcedText::Crm(comment.to_owned())
-            }
-            ("", 0) => SourcedText::Localized(locale.changed_configuration(&by)),
-            ("", 1..=3) => {
-                SourcedText::Localized(locale.changed_objects(&by, &locale.format_list(&objects)))
-            }
-            ("", many) => SourcedText::Localized(locale.changed_many(&by, many)),
-            (comment, _) => SourcedText::Localized(locale.changed_with_comment(&by, comment)),
-        };
+        let text = describe(locale, &config_change_event(entry));
         Self {
             is_approximate: true,
             by: Some(author_name(Locale::En, entry)),
@@ -87,37 +76,28 @@ impl TimelineEvent {
     }
 
     /// Creates the event for a successful or failed fencing attempt.
-    pub(super) fn from_fencing(record: &Record) -> Option<Self> {
-        let action = match record.action {
-            Action::On => "unfencing",
-            Action::Off => "turning off",
-            Action::Reboot => "reboot",
-        };
-        let by = record.delegate.as_ref().map(|by| format!(" by {by}"));
-        let failed = record.state == State::Failed;
-        let state = record.state.as_str();
-        let text = format!(
-            "{action} of {}{}: {state}",
-            record.target,
-            by.unwrap_or_default()
-        );
-        let text = SourcedText::Crm(text);
-        let about = vec![record.target.to_string(), record.origin.to_string()];
+    pub(super) fn from_fencing(locale: Locale, record: &Record) -> Option<Self> {
+        let event = fencing_event(record)?;
         Some(Self {
-            failed,
-            ..Self::new(record.completed_ms?, TimelineEventKind::Action, text, about)
+            failed: event.failed,
+            ..Self::new(
+                record.completed_ms?,
+                TimelineEventKind::Action,
+                describe(locale, &event),
+                event.about,
+            )
         })
     }
 
     /// Creates the event for a resource operation recorded in the CIB.
-    pub(super) fn from_operation(event: &ClusterEventRecord) -> Self {
+    pub(super) fn from_operation(locale: Locale, event: &ClusterEventRecord) -> Self {
         Self {
             is_approximate: true,
             failed: event.failed,
             ..Self::new(
                 event.time_s * 1000,
                 TimelineEventKind::Action,
-                SourcedText::Crm(operation_description(event)),
+                describe(locale, event),
                 event.about.clone(),
             )
         }
@@ -151,7 +131,7 @@ impl TimelineEvent {
             ),
             EventLogKind::Operation(_, event) => (
                 TimelineEventKind::Action,
-                SourcedText::Crm(operation_description(event)),
+                describe(locale, event),
                 event.about.clone(),
             ),
             EventLogKind::Outage(service) => (
@@ -171,13 +151,6 @@ impl TimelineEvent {
             ..Self::new(from_ms, kind, text, about)
         }
     }
-}
-
-/// Returns an operation's description without its duration, which is shown separately.
-fn operation_description(event: &ClusterEventRecord) -> String {
-    let took = event.took_ms.map(|ms| format!(", {ms} ms"));
-    let text = took.and_then(|took| event.text.strip_suffix(&took));
-    text.unwrap_or(&event.text).to_owned()
 }
 
 /// A group of related events, oldest first.

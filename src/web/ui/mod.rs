@@ -11,6 +11,7 @@ mod clusters;
 mod components;
 mod configuration;
 mod confirm;
+mod events;
 mod forecast_cache;
 mod forms;
 mod incident;

@@ -4,8 +4,9 @@ use maud::html;
 
 use super::actions::{ActionTarget, UiActionKind, render_buttons};
 use super::components::{
-    crm_message, event_list, render_headline, resource_link, shell_command, tile, two_columns,
+    crm_message, render_headline, resource_link, shell_command, tile, two_columns,
 };
+use super::events::event_list;
 use super::layout::PageContent;
 use super::overview::{render_nodes, render_protection};
 use super::snapshot::PageContext;
@@ -92,7 +93,12 @@ pub(super) fn render_detail(context: &mut PageContext, name: &str) -> Result<Pag
         }
     };
     let about = |event: &&ClusterEventRecord| event.about.iter().any(|it| it == name);
-    let history = event_list(events.iter().rev().filter(about).take(MAX_EVENTS), "clock");
+    let history = event_list(
+        locale,
+        events.iter().rev().filter(about),
+        MAX_EVENTS,
+        "clock",
+    );
     let left = html! {
         @if !running.is_empty() { (tile("here", locale.runs_here(), &running.len().to_string(), &table(&running))) }
         @if !not_running.is_empty() { (tile("away", locale.runs_elsewhere(), &not_running.len().to_string(), &table(&not_running))) }

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use super::components::{
-    SourcedText, StatusStyle, crm_message, event_list, isolated_name, node_link, render_headline,
-    render_hint, render_icon, resource_link, shell_command, status_badge, tile, two_columns,
+    SourcedText, StatusStyle, crm_message, isolated_name, node_link, render_headline, render_hint,
+    render_icon, resource_link, shell_command, status_badge, tile, two_columns,
 };
+use super::events::event_list;
 use super::layout::{PageContent, capitalize};
 use super::objects::render_add_buttons;
 use super::snapshot::PageContext;
@@ -52,7 +53,7 @@ pub(super) fn render_view(context: &mut PageContext) -> PageContent {
     };
     let recent = html! {
         @match &events {
-            Ok(events) => (event_list(events.iter().rev().filter(|it| !it.routine).take(MAX_EVENTS), "short")),
+            Ok(events) => (event_list(locale, events.iter().rev().filter(|it| !it.routine), MAX_EVENTS, "short")),
             Err(failure) => p { (crm_message(&failure.message)) },
         }
         p { a href="/timeline" { (locale.all_events()) } }

@@ -4,9 +4,10 @@ use maud::{Markup, html};
 
 use super::actions::{ActionTarget, UiActionKind, render_buttons};
 use super::components::{
-    crm_message, event_list, isolated_name, node_link, render_headline, render_time, resource_link,
+    crm_message, isolated_name, node_link, render_headline, render_time, resource_link,
     status_badge, tile, two_columns,
 };
+use super::events::event_list;
 use super::layout::{PageContent, capitalize};
 use super::objects::{ObjectRoute, render_add_buttons, render_related};
 use super::overview::render_locations;
@@ -136,7 +137,7 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
         about.any(|it| it == id || parts.contains(&it.as_str()))
     };
     let history = html! {
-        (event_list(events.iter().rev().filter(about).take(MAX_OPERATIONS), "clock"))
+        (event_list(locale, events.iter().rev().filter(about), MAX_OPERATIONS, "clock"))
         @for it in &agent_output {
             details {
                 summary { (locale.agent_printed(&it.op, &it.node, &render_time(it.at_s, "short"))) }

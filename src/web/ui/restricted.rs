@@ -10,9 +10,10 @@ use maud::{Markup, html};
 use super::View;
 use super::actions::{ActionTarget, render_buttons};
 use super::components::{
-    StatusStyle, event_list, message_with_commands, node_link, render_headline, resource_link,
-    status_badge, tile,
+    StatusStyle, message_with_commands, node_link, render_headline, resource_link, status_badge,
+    tile,
 };
+use super::events::event_list;
 use super::forms::PageResponse;
 use super::layout::PageContent;
 use super::overview::render_locations;
@@ -203,7 +204,7 @@ impl RestrictedView<'_> {
             "happened",
             self.locale.events(),
             "",
-            &event_list(about.take(MAX_OPERATIONS), "clock"),
+            &event_list(self.locale, about, MAX_OPERATIONS, "clock"),
         )
     }
 

@@ -131,10 +131,10 @@ pub(super) fn collect_events(context: &mut PageContext) -> Result<Vec<TimelineEv
         fencing
             .records()
             .iter()
-            .filter_map(TimelineEvent::from_fencing),
+            .filter_map(|it| TimelineEvent::from_fencing(locale, it)),
     );
     Ok(all
-        .chain(recorded.map(TimelineEvent::from_operation))
+        .chain(recorded.map(|it| TimelineEvent::from_operation(locale, it)))
         .collect())
 }
 

@@ -138,6 +138,9 @@ fn summarize(locale: Locale, object: &Element) -> String {
     let Some(kind) = ObjectKind::of(object) else {
         return object.tag().to_owned();
     };
+    if let Some(sentence) = describe_constraint(locale, object) {
+        return sentence;
+    }
     let values = |names: &[&str]| -> Vec<&str> {
         let names = names.iter();
         names.filter_map(|name| object.get(name)).collect()
@@ -158,4 +161,48 @@ fn summarize(locale: Locale, object: &Element) -> String {
     };
     let details = details.join(locale.list_separator());
     format!("{}: {details}", locale.form_kind(kind))
+}
+
+/// Describes a constraint without sets or rules, with its roles or actions.
+fn describe_constraint(locale: Locale, it: &Element) -> Option<String> {
+    let part = |id: &str, detail: &str| {
+        Some(match it.get(detail) {
+            None | Some("Started" | "start") => it.get(id)?.to_owned(),
+            Some(detail) => format!("{} ({detail})", it.get(id)?),
+        })
+    };
+    let score = it
+        .get("score")
+        .unwrap_or("INFINITY")
+        .trim_start_matches('+');
+    let strength = (score.ends_with("INFINITY"), score.starts_with('-'));
+    Some(match it.tag() {
+        "rsc_location" => {
+            locale.location_sentence(strength, &part("rsc", "role")?, it.get("node")?, score)
+        }
+        "rsc_colocation" => locale.colocation_sentence(
+            strength,
+            &part("rsc", "rsc-role")?,
+            &part("with-rsc", "with-rsc-role")?,
+            score,
+        ),
+        "rsc_order" => {
+            let kind = it.get("kind").unwrap_or(if score == "0" {
+                "Optional"
+            } else {
+                "Mandatory"
+            });
+            let then_action = if it.has("then-action") {
+                "then-action"
+            } else {
+                "first-action"
+            };
+            locale.order_sentence(
+                kind,
+                &part("first", "first-action")?,
+                &part("then", then_action)?,
+            )
+        }
+        _ => return None,
+    })
 }

@@ -13,6 +13,7 @@ mod changes;
 mod clusters;
 mod common;
 mod configuration;
+mod events;
 mod layout;
 mod load_balancer;
 mod login;

@@ -6,6 +6,31 @@ use crate::i18n::texts;
 use systole_admin::change::form::{FieldSection, ObjectKind};
 
 texts! {
+    /// `strength` says whether the score is infinite, and whether it is negative.
+    location_sentence(strength: (bool, bool), rsc: &str, node: &str, score: &str) {
+        en { strength: (true, true) => "{rsc} never runs on {node}", (_, true) => "{rsc} avoids {node} ({score})", _ => "{rsc} prefers {node} ({score})" }
+        de { strength: (true, true) => "{rsc} läuft nie auf {node}", (_, true) => "{rsc} meidet {node} ({score})", _ => "{rsc} bevorzugt {node} ({score})" }
+        zh { strength: (true, true) => "{rsc} 不得在 {node} 上运行", (_, true) => "{rsc} 避开 {node}（{score}）", _ => "{rsc} 优先在 {node} 上运行（{score}）" }
+    }
+    colocation_sentence(strength: (bool, bool), rsc: &str, with: &str, score: &str) {
+        en { strength:
+            (true, false) => "{rsc} runs only with {with}", (true, true) => "{rsc} never runs with {with}",
+            (false, false) => "{rsc} prefers to run with {with} ({score})", _ => "{rsc} avoids {with} ({score})",
+        }
+        de { strength:
+            (true, false) => "{rsc} läuft nur zusammen mit {with}", (true, true) => "{rsc} läuft nie zusammen mit {with}",
+            (false, false) => "{rsc} läuft bevorzugt mit {with} ({score})", _ => "{rsc} meidet {with} ({score})",
+        }
+        zh { strength:
+            (true, false) => "{rsc} 必须与 {with} 同节点运行", (true, true) => "{rsc} 不得与 {with} 同节点运行",
+            (false, false) => "{rsc} 优先与 {with} 同节点运行（{score}）", _ => "{rsc} 避开 {with}（{score}）",
+        }
+    }
+    order_sentence(kind: &str, first: &str, then: &str) {
+        en { kind: "Mandatory" => "First {first}, then {then}", _ => "First {first}, then {then} ({kind})" }
+        de { kind: "Mandatory" => "Erst {first}, dann {then}", _ => "Erst {first}, dann {then} ({kind})" }
+        zh { kind: "Mandatory" => "先 {first}，后 {then}", _ => "先 {first}，后 {then}（{kind}）" }
+    }
     form_kind(kind: ObjectKind) {
         en { kind:
             ObjectKind::Resource => "Resource",
