@@ -160,6 +160,11 @@ pub fn perform_without_preview(
 ) -> Result<CommitOutcome, Failure> {
     let mut notes = Vec::new();
     match change {
+        ChangeRequest::Batch(all) => {
+            for change in all {
+                notes.extend(perform_without_preview(access, change)?.notes);
+            }
+        }
         ChangeRequest::Resource { id, operation } => operation.apply(access, id, &mut notes)?,
         ChangeRequest::Node { name, operation } => operation.apply(access, name)?,
         ChangeRequest::Text { .. }

@@ -60,6 +60,15 @@ impl ChangeRequest {
     ) -> Result<EvaluatedChange, Failure> {
         let mut notes = Vec::new();
         let steps = match self {
+            Self::Batch(all) => {
+                let mut cib = old.clone();
+                for change in all {
+                    let evaluated = change.evaluate(access, cib)?;
+                    cib = Cib::new(evaluated.final_cib().clone());
+                    notes.extend(evaluated.notes);
+                }
+                vec![cib.into_root()]
+            }
             Self::Text {
                 text,
                 language,

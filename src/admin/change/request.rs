@@ -55,6 +55,8 @@ pub enum ChangeRequest {
         /// The action.
         operation: NodeOperation,
     },
+    /// Several changes in order. Changes of the configuration are written as one.
+    Batch(Vec<ChangeRequest>),
 }
 
 /// An action on a resource.
@@ -155,6 +157,11 @@ impl ChangeRequest {
                 Some(id) => format!("crm configure edit {id}"),
                 None => "crm configure edit".to_owned(),
             },
+            Self::Batch(all) => all
+                .iter()
+                .map(Self::command_line)
+                .collect::<Vec<_>>()
+                .join("; "),
             Self::Delete { id } => format!("crm configure delete {id}"),
             Self::Rollback { number } => format!("crm cib rollback {number}"),
             Self::Resource { id, operation } => {
@@ -171,6 +178,7 @@ impl ChangeRequest {
             Self::Text { .. } | Self::Edit(_) | Self::Delete { .. } | Self::Rollback { .. } => {
                 false
             }
+            Self::Batch(all) => all.iter().any(Self::is_daemon_action),
             Self::Resource { operation, .. } => matches!(
                 operation,
                 ResourceOperation::Restart

@@ -316,6 +316,17 @@ function showPreview(form, fresh) {
 	if (form === objectForm) announce(form.querySelector(".verdict")?.textContent ?? "");
 }
 
+/* ---- Lists. A filter becomes part of the URL, so that live updates and links keep it. ---- */
+
+addEventListener("input", (event) => {
+	const field = /** @type {HTMLInputElement} */ (event.target);
+	if (field.id === "select-all") for (const one of field.form?.querySelectorAll("input") ?? []) one.checked = field.checked;
+	if (!field.form?.hasAttribute("data-filter")) return;
+	const chosen = [...new FormData(field.form)].filter(([, value]) => value);
+	history.replaceState(null, "", `?${new URLSearchParams(/** @type {any} */ (chosen))}`);
+	refresh();
+});
+
 /* ---- Object forms ---- */
 
 const objectForm = /** @type {HTMLFormElement | null} */ (document.querySelector("form[data-object]"));

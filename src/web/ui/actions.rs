@@ -34,11 +34,23 @@ const DEFAULT_LIFETIME: &str = "30m";
 /// Seconds after which an unconfirmed configuration change is rolled back.
 pub(super) const CONFIRM_TIMEOUT_S: u64 = 300;
 
+/// The actions on a selection of resources.
+pub(super) const BULK_ACTIONS: [UiActionKind; 6] = [
+    UiActionKind::Start,
+    UiActionKind::Stop,
+    UiActionKind::Cleanup,
+    UiActionKind::Clear,
+    UiActionKind::Maintenance,
+    UiActionKind::EndMaintenance,
+];
+
 /// The target of an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ActionTarget {
     Resource(String),
     Node(String),
+    /// The resources that the form names in its `id` fields.
+    Selection,
     /// The number of a configuration change. A rollback restores the configuration as it was just
     /// after that change.
     Change(u64),
@@ -191,7 +203,22 @@ impl UiAction {
             ActionTarget::Change(number) if self.kind == UiActionKind::Rollback => {
                 ChangeRequest::Rollback { number: *number }
             }
-            ActionTarget::Change(_) => return None,
+            ActionTarget::Selection if BULK_ACTIONS.contains(&self.kind) => {
+                let one = |id: &str| {
+                    Self {
+                        target: ActionTarget::Resource(id.to_owned()),
+                        kind: self.kind,
+                    }
+                    .change(form)
+                };
+                ChangeRequest::Batch(
+                    form.checked_values("id")
+                        .into_iter()
+                        .filter_map(one)
+                        .collect(),
+                )
+            }
+            ActionTarget::Selection | ActionTarget::Change(_) => return None,
         };
         Some(change)
     }
@@ -200,18 +227,28 @@ impl UiAction {
     pub(super) fn target_path(&self) -> String {
         match &self.target {
             ActionTarget::Resource(id) => format!("/resources/{}", percent_encode(id)),
+            ActionTarget::Selection => "/resources".to_owned(),
             ActionTarget::Node(name) => format!("/nodes/{}", percent_encode(name)),
             ActionTarget::Change(number) => format!("/configuration/changes/{number}"),
         }
     }
 
     pub(super) fn path(&self) -> String {
-        format!("{}/{}", self.target_path(), self.kind.path_segment())
+        let segment = self.kind.path_segment();
+        match self.target {
+            ActionTarget::Selection => format!("/selection/{segment}"),
+            _ => format!("{}/{segment}", self.target_path()),
+        }
     }
 
     fn breadcrumbs(&self, locale: Locale) -> Markup {
         let (list, title, one) = match &self.target {
             ActionTarget::Resource(id) => ("/resources", locale.resources(), resource_link(id)),
+            ActionTarget::Selection => (
+                "/resources",
+                locale.resources(),
+                html! { (locale.action_label(self.kind)) },
+            ),
             ActionTarget::Node(name) => ("/nodes", locale.nodes(), node_link(name)),
             ActionTarget::Change(number) => {
                 let home =
@@ -227,6 +264,10 @@ impl UiAction {
         let target = match &self.target {
             ActionTarget::Resource(id) | ActionTarget::Node(id) => isolated_name(id),
             ActionTarget::Change(number) => html! { (number) },
+            ActionTarget::Selection => match Vec::from_iter(form.checked_values("id"))[..] {
+                [id] => isolated_name(id),
+                ref ids => html! { (locale.some_resources(ids.len())) },
+            },
         };
         match (self.kind, form.get("to")) {
             (UiActionKind::Move, Some(to)) => locale.moving_to(&target, &isolated_name(to)),
@@ -527,6 +568,7 @@ fn render_fields(
 ) -> Markup {
     let chosen = form.get("for").unwrap_or(DEFAULT_LIFETIME);
     html! {
+        @for id in form.checked_values("id") { input type="hidden" name="id" value=(id); }
         @if !candidates.is_empty() {
             fieldset {
                 legend {

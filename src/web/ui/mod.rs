@@ -26,6 +26,7 @@ mod permissions;
 mod plan;
 mod report;
 mod resource;
+mod resource_list;
 mod restricted;
 mod resubmit;
 mod snapshot;
@@ -129,6 +130,7 @@ impl View {
             ["configuration", rest @ ..] => {
                 ObjectRoute::parse(rest).map_or(Self::NotFound, Self::Objects)
             }
+            ["selection", segment] => Self::for_action(ActionTarget::Selection, segment),
             ["what-if"] => Self::WhatIf,
             ["clusters"] => Self::Clusters,
             ["answer"] => Self::Summary,
@@ -211,6 +213,7 @@ impl View {
             Self::Configuration => configuration::handle_request(context, form),
             Self::Objects(route) => objects::handle_request(context, route, form),
             Self::Timeline => timeline::render_view(context, form).map(PageResponse::from),
+            Self::Resources => Ok(resource_list::render_view(context, form).into()),
             Self::Trial => confirm::confirm_or_revert(context, form),
             Self::NotFound => Ok(PageResponse::Page(
                 StatusCode::NOT_FOUND,
@@ -223,7 +226,7 @@ impl View {
     fn render(&self, context: &mut PageContext) -> Result<PageContent, Failure> {
         match self {
             Self::Overview => Ok(overview::render_view(context)),
-            Self::Resources => Ok(resource::render_list(context)),
+
             Self::Resource(id) => resource::render_detail(context, id),
             Self::Nodes => Ok(node::render_list(context)),
             Self::Node(name) => node::render_detail(context, name),
@@ -231,6 +234,7 @@ impl View {
             Self::WhatIf => Ok(what_if::render_view(context)),
             Self::Clusters => Ok(clusters::render_view(context.locale, &context.clusters)),
             Self::Action(_)
+            | Self::Resources
             | Self::Configuration
             | Self::Objects(_)
             | Self::Timeline

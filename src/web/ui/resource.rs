@@ -4,13 +4,11 @@ use maud::{Markup, html};
 
 use super::actions::{ActionTarget, UiActionKind, render_buttons};
 use super::components::{
-    crm_message, isolated_name, node_link, render_headline, render_time, resource_link,
-    status_badge, tile, two_columns,
+    crm_message, isolated_name, node_link, render_headline, render_time, tile, two_columns,
 };
 use super::events::event_list;
 use super::layout::{PageContent, capitalize};
-use super::objects::{ObjectRoute, render_add_buttons, render_related};
-use super::overview::render_locations;
+use super::objects::render_related;
 use super::snapshot::PageContext;
 use super::what_if::{render_downtime, render_outcome};
 use crate::clock;
@@ -20,7 +18,6 @@ use systole_admin::analysis::dashboard::{DashboardHealth, ResourceRow};
 use systole_admin::analysis::events::{ClusterEventRecord, load_events};
 use systole_admin::analysis::explain::resource::{ScoreTableRow, explain_resource, score_tables};
 use systole_admin::analysis::explain::{ExplainContext, agent_output::fetch_failure_output};
-use systole_admin::change::form::ObjectKind;
 use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::{MoveRecord, move_constraints};
 use systole_admin::ops::resource::unknown_resource_error;
@@ -29,53 +26,6 @@ use systole_admin::show::service_states::LoadBalancerStates;
 
 /// Maximum number of operations shown.
 const MAX_OPERATIONS: usize = 20;
-
-/// Renders the resource list.
-pub(super) fn render_list(context: &PageContext) -> PageContent {
-    let (locale, rows) = (context.locale, &context.dashboard.resources);
-    let row = |row: &ResourceRow, inner: bool| {
-        html! {
-            tr class=[inner.then_some("in")] {
-                th scope="row" { (resource_link(&row.id)) }
-                td { (status_badge(row.mood, locale.resource_state(&row.state))) }
-                td { (render_locations(locale, row)) }
-                td.less { (locale.resource_type(&row.kind)) }
-            }
-        }
-    };
-    let table = html! {
-        table {
-            thead { tr { th scope="col" { (locale.resource()) } th scope="col" { (locale.state()) } th scope="col" { (locale.runs_on()) } th.less scope="col" { (locale.agent()) } } }
-            tbody {
-                @for it in rows { (row(it, false)) @for part in &it.members { (row(part, true)) } }
-            }
-        }
-    };
-    let bad = rows
-        .iter()
-        .filter(|row| row.mood == DashboardHealth::Bad)
-        .count();
-    let (health, sentence) = match (rows.len(), bad) {
-        (0, _) => (DashboardHealth::Meant, locale.no_resources().to_owned()),
-        (_, 0) => (DashboardHealth::Ok, locale.no_resource_down().to_owned()),
-        (_, some) => (DashboardHealth::Bad, locale.resources_down(some)),
-    };
-    let kinds = [
-        ObjectKind::Resource,
-        ObjectKind::FenceDevice,
-        ObjectKind::Group,
-        ObjectKind::Clone,
-    ];
-    let buttons = html! {
-        (render_add_buttons(context, &kinds))
-        p { a href=(ObjectRoute::List.path()) { (locale.constraints_and_properties()) } }
-    };
-    let body = html! {
-        (render_headline(health.into(), &sentence, &buttons))
-        (tile("services", locale.resources(), &rows.len().to_string(), &table))
-    };
-    PageContent::new(sentence, body)
-}
 
 /// Renders the page of one resource.
 pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageContent, Failure> {

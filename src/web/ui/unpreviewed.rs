@@ -4,7 +4,7 @@
 use axum::http::StatusCode;
 use maud::html;
 
-use super::actions::{UiAction, UiActionKind};
+use super::actions::{ActionTarget, UiAction, UiActionKind};
 use super::components::{StatusStyle, render_icon, shell_command};
 use super::forms::{FormFields, PageResponse};
 use super::layout::PageContent;
@@ -36,6 +36,7 @@ pub(super) fn handle_request(
     form: &FormFields,
 ) -> Option<PageResponse> {
     let is_offered = RESOURCE_ACTIONS.contains(&action.kind) || NODE_ACTIONS.contains(&action.kind);
+    let is_offered = is_offered && action.target != ActionTarget::Selection;
     let (locale, change) = (context.locale, action.change(form).filter(|_| is_offered)?);
     let mut rejection = None;
     if form.is_submission {

@@ -6,8 +6,10 @@ use super::route::ObjectRoute;
 use crate::cib::config::{constraint::referenced_resources, options};
 use crate::i18n::Locale;
 use crate::ui::components::{isolated_name, render_headline, resource_link, tile};
+use crate::ui::forms::FormFields;
 use crate::ui::layout::PageContent;
 use crate::ui::permissions::UiPermission;
+use crate::ui::resource_list::{describe_purpose, matches_search, render_search};
 use crate::ui::snapshot::PageContext;
 use crate::xml::Element;
 use systole_admin::analysis::dashboard::DashboardHealth;
@@ -49,7 +51,7 @@ pub(in crate::ui) fn render_related(context: &PageContext, id: &str) -> Markup {
 }
 
 /// Renders all objects.
-pub(super) fn render_view(context: &PageContext) -> PageContent {
+pub(super) fn render_view(context: &PageContext, form: &FormFields) -> PageContent {
     let locale = context.locale;
     let all = section(context, "resources").flat_map(Element::descendants);
     let (devices, resources): (Vec<_>, Vec<_>) = all
@@ -57,7 +59,20 @@ pub(super) fn render_view(context: &PageContext) -> PageContent {
         .partition(|it| ObjectKind::of(it) == Some(ObjectKind::FenceDevice));
     let constraints: Vec<_> = section(context, "constraints").collect();
     let list = |id, title, objects: &[&Element], kinds: &[ObjectKind]| {
-        let body = html! { (render_table(context, objects)) (render_add_buttons(context, kinds)) };
+        let text = |it: &Element| {
+            format!(
+                "{} {} {}",
+                it.id().unwrap_or_default(),
+                summarize(locale, it),
+                describe_purpose(it)
+            )
+        };
+        let objects: Vec<_> = objects
+            .iter()
+            .copied()
+            .filter(|it| matches_search(form, &text(it)))
+            .collect();
+        let body = html! { (render_table(context, &objects)) (render_add_buttons(context, kinds)) };
         tile(id, title, &objects.len().to_string(), &body)
     };
     let configured = |option: &options::ClusterOption| {
@@ -81,6 +96,9 @@ pub(super) fn render_view(context: &PageContext) -> PageContent {
     let body = html! {
         (render_tabs(locale, false))
         (render_headline(DashboardHealth::Meant.into(), locale.configuration(), &reason))
+        form.tile.row #filter method="get" action=(ObjectRoute::List.path()) role="search" data-filter {
+            (render_search(locale, form)) button.no-script { (locale.show()) }
+        }
         div.cols.even {
             div.col {
                 (list("resources", locale.resources(), &resources, &[ObjectKind::Resource, ObjectKind::Group, ObjectKind::Clone]))
@@ -118,6 +136,7 @@ fn render_table(context: &PageContext, objects: &[&Element]) -> Markup {
                     tr {
                         th scope="row" {
                             @if has_page { (resource_link(id)) } @else { (isolated_name(id)) }
+                            " " small.purpose dir="auto" { (describe_purpose(object)) }
                             br; small { (summarize(locale, object)) }
                         }
                         @if can_configure {

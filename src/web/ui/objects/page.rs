@@ -39,7 +39,7 @@ pub(in crate::ui) fn handle_request(
     let newest = || context.user_access().cib();
     let newest = || newest().unwrap_or_else(|_| context.cib().clone());
     let (cib, target) = match route {
-        ObjectRoute::List => return Ok(list::render_view(context).into()),
+        ObjectRoute::List => return Ok(list::render_view(context, form).into()),
         ObjectRoute::Delete(id) => return handle_deletion(context, &newest(), id, form),
         ObjectRoute::New(kind @ (ObjectKind::Resource | ObjectKind::FenceDevice)) => {
             let Some(typed) = form.get("agent") else {

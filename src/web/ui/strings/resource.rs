@@ -12,13 +12,20 @@ texts! {
         de "Constraints und Cluster-Eigenschaften"
         zh "约束和集群属性"
     }
-    no_resources { en "There are no resources yet." de "Es gibt noch keine Ressourcen." zh "尚无资源。" }
-    no_resource_down { en "No resource is down." de "Keine Ressource ist ausgefallen." zh "没有资源中断。" }
-    resources_down(count: usize) {
+        resources_down(count: usize) {
         en { count: 1 => "One resource is down.", _ => "{count} resources are down." }
         de { count: 1 => "Eine Ressource ist ausgefallen.", _ => "{count} Ressourcen sind ausgefallen." }
         zh "{count} 个资源中断。"
     }
+        select_resource(id: &str) { en "Select {id}" de "{id} auswählen" zh "选择 {id}" }
+    search { en "Search" de "Suche" zh "搜索" }
+    state_filter(state: &str) {
+        en { state: "running" => "running", "stopped" => "stopped", _ => "with a problem" }
+        de { state: "running" => "läuft", "stopped" => "gestoppt", _ => "mit Problem" }
+        zh { state: "running" => "运行中", "stopped" => "已停止", _ => "有问题" }
+    }
+    with_selection { en "Selected resources:" de "Ausgewählte Ressourcen:" zh "所选资源：" }
+    select_all { en "Select all shown" de "Alle angezeigten auswählen" zh "全选当前显示项" }
 
     placement { en "Placement" de "Platzierung" zh "放置位置" }
     score { en "Score" de "Score" zh "分数" }
