@@ -52,6 +52,14 @@ impl EvaluatedChange {
 }
 
 impl ChangeRequest {
+    /// Returns this CIB with the change.
+    ///
+    /// # Errors
+    /// Fails if the change is invalid.
+    pub fn apply_to_copy(&self, access: &mut dyn Access, old: Cib) -> Result<Cib, Failure> {
+        Ok(Cib::new(self.evaluate(access, old)?.final_cib().clone()))
+    }
+
     /// Evaluates the change against this CIB.
     pub(super) fn evaluate(
         &self,

@@ -84,7 +84,11 @@ impl Inspection {
     async fn find_faults(&self, is_cancelled: &dyn Fn() -> bool) -> Vec<Fault> {
         let (me, input) = (&self.agent_env.node, clock::input_at(clock::wall_s()));
         let resources_of = |cib: &Cib| candidates(cib.root(), me.as_str(), &self.active, &input);
-        let devices_of = |cib: &Cib| match clock::effective_options(cib).fencing_enabled() {
+        // Devices are usually added before fencing is enabled.
+        let is_change = matches!(self.scope, Scope::Change { .. });
+        let devices_of = |cib: &Cib| match is_change
+            || clock::effective_options(cib).fencing_enabled()
+        {
             true => FencingCoverage::new(cib, &input, self.online.iter().cloned()).tests_for(me),
             false => Vec::new(),
         };
@@ -104,8 +108,7 @@ impl Inspection {
                 .iter()
                 .any(|fault| fault.kind.prevents_start() && fault.subject == it.id);
             // A running resource has its monitor.
-            !is_known
-                && (matches!(self.scope, Scope::Change { .. }) || !self.active.contains(&it.id))
+            !is_known && (is_change || !self.active.contains(&it.id))
         });
         if let Scope::Quick(earlier) = &self.scope {
             let applies = |fault: &&Fault| {

@@ -278,6 +278,7 @@ addEventListener("input", (event) => {
 	if (!form || field.closest("#plan")) return;
 	form.dataset.changed = "";
 	addMemberRow(field);
+	syncNodeChoices(field);
 	cancelPreview(form);
 	previewTimer = setTimeout(() => preview(form), 500);
 });
@@ -287,10 +288,10 @@ function cancelPreview(form) {
 	clearTimeout(previewTimer);
 	previewRequest.abort();
 }
-/** @param {HTMLFormElement} form */
-async function preview(form) {
+/** @param {HTMLFormElement} form @param {HTMLElement | null} [button] */
+async function preview(form, button) {
 	previewRequest = new AbortController();
-	const body = new URLSearchParams(/** @type {any} */ (new FormData(form)));
+	const body = new URLSearchParams(/** @type {any} */ (new FormData(form, button)));
 	try {
 		const { main } = await fetchMain(form.dataset.plan ?? "", { method: "POST", body, signal: previewRequest.signal });
 		showPreview(form, main);
@@ -341,14 +342,24 @@ function addMemberRow(field) {
 	/** @type {HTMLSelectElement} */ (next.firstElementChild).value = "";
 }
 
+/** Keeps a list of nodes and its checkboxes in step. @param {HTMLInputElement} field */
+function syncNodeChoices(field) {
+	const choices = field.closest(".entry")?.querySelector("[data-nodes]");
+	if (!choices) return;
+	const list = /** @type {HTMLInputElement} */ (byId(choices.getAttribute("data-nodes") ?? ""));
+	const names = list.value.split(/[\s,;]+/).filter(Boolean);
+	if (field === list) for (const box of choices.querySelectorAll("input")) box.checked = names.includes(box.value);
+	else list.value = [...names.filter((name) => name !== field.value), ...(field.checked ? [field.value] : [])].join(" ");
+}
+
 // Submit by script, so that the input survives if the server does not respond.
 objectForm?.addEventListener("submit", async (event) => {
 	const button = /** @type {HTMLButtonElement | null} */ (event.submitter);
 	event.preventDefault();
 	event.stopPropagation();
-	if (button?.id === "commit") return commit(objectForm, button);
+	if (button && !button.hasAttribute("formaction")) return commit(objectForm, button);
 	cancelPreview(objectForm);
-	await preview(objectForm);
+	await preview(objectForm, button);
 	byId("plan").focus();
 });
 
@@ -485,9 +496,9 @@ async function commit(form, button) {
 	clearTimeout(previewTimer);
 	previewRequest.abort();
 	let why = "unsent", result = "h1";
+	const body = new URLSearchParams(/** @type {any} */ (new FormData(form, button)));
 	button.disabled = true;
 	try {
-		const body = new URLSearchParams(/** @type {any} */ (new FormData(form)));
 		const response = await fetch(form.action, { method: "POST", body, headers: { "X-Part": "main" }, signal: AbortSignal.timeout(35000) });
 		if (response.status === 401) why = "login";
 		if (response.redirected) { // the commit succeeded

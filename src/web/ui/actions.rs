@@ -615,6 +615,10 @@ pub(super) fn render_commit_fields(context: &PageContext, form: &FormFields) -> 
         context.locale,
         context.check_allowed(UiPermission::ConfigureWithRollback),
     );
+    let allowed = allowed.and(match &context.status().trial {
+        Some(pending) => Err(html! { (locale.rollback_in_use(pending.number)) }),
+        None => Ok(()),
+    });
     // Browsers do not submit an unticked checkbox, so its absence does not show whether the user
     // has seen the form. The comment field is always submitted. If that field is missing, the form
     // is being displayed for the first time, and the box is ticked by default.

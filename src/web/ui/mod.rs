@@ -233,8 +233,8 @@ impl View {
             Self::Change(number) => changes::render_detail(context, *number),
             Self::WhatIf => Ok(what_if::render_view(context)),
             Self::Clusters => Ok(clusters::render_view(context.locale, &context.clusters)),
+            Self::Resources => Ok(resource_list::render_view(context, &FormFields::default())),
             Self::Action(_)
-            | Self::Resources
             | Self::Configuration
             | Self::Objects(_)
             | Self::Timeline
@@ -374,7 +374,7 @@ async fn handle_page(
         if context.readable_cib.is_none() {
             context.clusters = state.clusters.all();
         }
-        let (status, content) = match view.handle_request(&mut context, &form) {
+        let (status, mut content) = match view.handle_request(&mut context, &form) {
             Ok(PageResponse::Page(status, content)) => (status, content),
             Ok(PageResponse::Redirect(path)) => {
                 return (StatusCode::SEE_OTHER, [(header::LOCATION, path)]).into_response();
@@ -382,6 +382,9 @@ async fn handle_page(
             Ok(PageResponse::File(kind, text)) => return layout::file_response(kind, text),
             Err(failure) => failure_page(&failure),
         };
+        if !matches!(view, View::Action(_) | View::Objects(ObjectRoute::Staged)) {
+            content.body = html! { (objects::render_staged_banner(&context)) (content.body) };
+        }
         page_response(status, &web_request, Some(&context), content)
     });
     rendered.await.unwrap_or_else(|e| {

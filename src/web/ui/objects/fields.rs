@@ -28,6 +28,7 @@ const LONG_DESCRIPTION: usize = 240;
 pub(super) struct FieldRenderer<'a> {
     pub(super) locale: Locale,
     pub(super) form: &'a ObjectForm,
+    pub(super) nodes: Vec<&'a str>,
     /// False until the user has entered something, so that a new form shows no errors.
     pub(super) shows_problems: bool,
 }
@@ -116,7 +117,19 @@ impl FieldRenderer<'_> {
                     div { (self.render_members(field, choices)) (notes) }
                 }
             } @else {
-                div.entry.paired { label for=(id) { (label) } div { (self.render_control(field, true)) (notes) } }
+                div.entry.paired { label for=(id) { (label) } div { (self.render_control(field, true)) (self.render_node_choices(field)) (notes) } }
+            }
+        }
+    }
+
+    /// Renders checkboxes with which the script fills in a device's targets.
+    fn render_node_choices(&self, field: &Field) -> Markup {
+        let is_listed = |node: &str| field.input.split([' ', ',', ';']).any(|it| it == node);
+        html! {
+            @if field.lock.is_none() && matches!(&field.slot, Slot::Pair(_, name) if name == "pcmk_host_list") {
+                div.row.script data-nodes=(control_id(field)) {
+                    @for node in &self.nodes { label.choice { input type="checkbox" value=(node) checked[is_listed(node)]; (isolated_name(node)) } }
+                }
             }
         }
     }

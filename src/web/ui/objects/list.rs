@@ -45,7 +45,7 @@ pub(in crate::ui) fn render_related(context: &PageContext, id: &str) -> Markup {
     let parts = resource.into_iter().flat_map(Element::descendants);
     let mut objects: Vec<&Element> = parts.filter(|it| is_resource(it.tag())).collect();
     let ids: Vec<&str> = objects.iter().filter_map(|it| it.id()).collect();
-    let constraints = section(context, "constraints");
+    let constraints = section(context.cib(), "constraints");
     objects.extend(constraints.filter(|it| referenced_resources(it).any(|id| ids.contains(&id))));
     render_table(context, &objects)
 }
@@ -53,11 +53,12 @@ pub(in crate::ui) fn render_related(context: &PageContext, id: &str) -> Markup {
 /// Renders all objects.
 pub(super) fn render_view(context: &PageContext, form: &FormFields) -> PageContent {
     let locale = context.locale;
-    let all = section(context, "resources").flat_map(Element::descendants);
+    let cib = &super::staging::with_staged(context, context.cib().clone());
+    let all = section(cib, "resources").flat_map(Element::descendants);
     let (devices, resources): (Vec<_>, Vec<_>) = all
         .filter(|it| is_resource(it.tag()))
         .partition(|it| ObjectKind::of(it) == Some(ObjectKind::FenceDevice));
-    let constraints: Vec<_> = section(context, "constraints").collect();
+    let constraints: Vec<_> = section(cib, "constraints").collect();
     let list = |id, title, objects: &[&Element], kinds: &[ObjectKind]| {
         let text = |it: &Element| {
             format!(
@@ -76,10 +77,7 @@ pub(super) fn render_view(context: &PageContext, form: &FormFields) -> PageConte
         tile(id, title, &objects.len().to_string(), &body)
     };
     let configured = |option: &options::ClusterOption| {
-        Some((
-            option.name,
-            options::configured(context.cib(), option.name)?,
-        ))
+        Some((option.name, options::configured(cib, option.name)?))
     };
     let properties = html! {
         dl.facts {
@@ -118,21 +116,23 @@ fn can_configure(context: &PageContext) -> bool {
 }
 
 fn section<'c>(
-    context: &'c PageContext,
+    cib: &'c crate::cib::Cib,
     name: &str,
 ) -> impl Iterator<Item = &'c Element> + use<'c> {
-    let section = context.cib().section(name);
+    let section = cib.section(name);
     section.into_iter().flat_map(Element::children)
 }
 
 fn render_table(context: &PageContext, objects: &[&Element]) -> Markup {
     let (locale, can_configure) = (context.locale, can_configure(context));
+    let all = section(context.cib(), "resources").flat_map(Element::descendants);
+    let committed: std::collections::BTreeSet<&str> = all.filter_map(Element::id).collect();
     html! {
         @if !objects.is_empty() {
             table.objects { tbody {
                 @for object in objects {
                     @let (id, kind) = (object.id().unwrap_or_default(), ObjectKind::of(object));
-                    @let has_page = is_resource(object.tag()) && !object.is("template");
+                    @let has_page = is_resource(object.tag()) && !object.is("template") && committed.contains(id);
                     tr {
                         th scope="row" {
                             @if has_page { (resource_link(id)) } @else { (isolated_name(id)) }

@@ -10,7 +10,9 @@ mod list;
 mod page;
 mod review;
 mod route;
+mod staging;
 
 pub(super) use list::{render_add_buttons, render_related, render_tabs};
 pub(super) use page::handle_request;
 pub(super) use route::ObjectRoute;
+pub(super) use staging::render_staged_banner;

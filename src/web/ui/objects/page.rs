@@ -8,9 +8,9 @@ use maud::{Markup, html};
 use uuid::Uuid;
 
 use super::fields::{FieldRenderer, as_sentence, control_id};
-use super::review::{Review, commit_reviewed, render_verdict};
+use super::review::{Review, render_verdict, submit};
 use super::route::ObjectRoute;
-use super::{agents, list};
+use super::{agents, list, staging};
 use crate::cib::Cib;
 use crate::i18n::Locale;
 use crate::ui::components::{StatusStyle, crm_message, percent_encode, render_icon, tile};
@@ -37,9 +37,11 @@ pub(in crate::ui) fn handle_request(
     let locale = context.locale;
     // Without quorum, show the form for the last known CIB, so that the user's input is kept.
     let newest = || context.user_access().cib();
-    let newest = || newest().unwrap_or_else(|_| context.cib().clone());
+    let newest =
+        || staging::with_staged(context, newest().unwrap_or_else(|_| context.cib().clone()));
     let (cib, target) = match route {
         ObjectRoute::List => return Ok(list::render_view(context, form).into()),
+        ObjectRoute::Staged => return Ok(handle_staged(context, form)),
         ObjectRoute::Delete(id) => return handle_deletion(context, &newest(), id, form),
         ObjectRoute::New(kind @ (ObjectKind::Resource | ObjectKind::FenceDevice)) => {
             let Some(typed) = form.get("agent") else {
@@ -94,13 +96,13 @@ fn handle_form(
     object.read_input(&submitted_values(form), &SECRET_SALT);
     let edit = object.edit();
     let home = home_of(object.kind, edit.as_ref().and_then(|it| it.id()));
-    let change = edit.map(ChangeRequest::Edit);
+    let change = edit.map(|it| staging::after_staged(context, ChangeRequest::Edit(it)));
     let (mut status, mut rejection) = (StatusCode::OK, None);
     match &change {
         _ if !form.is_submission => {}
         None => status = StatusCode::UNPROCESSABLE_ENTITY,
-        Some(change) => match commit_reviewed(context, form, change) {
-            Ok(()) => return PageResponse::Redirect(home),
+        Some(change) => match submit(context, form, change, home) {
+            Ok(next) => return next,
             Err(why) => (status, rejection) = (why.status, Some(why)),
         },
     }
@@ -111,6 +113,12 @@ fn handle_form(
     let renderer = FieldRenderer {
         locale,
         form: &object,
+        nodes: context
+            .dashboard
+            .nodes
+            .iter()
+            .map(|it| it.name.as_str())
+            .collect(),
         shows_problems: form.get("filled").is_some(),
     };
     let path = route.path();
@@ -120,6 +128,7 @@ fn handle_form(
             .ok_or_else(|| explain_input(&renderer, &path)),
         rejection,
         path: &path,
+        is_device: object.kind == ObjectKind::FenceDevice,
         back: &home_of(object.kind, existing),
     };
     let title = match existing {
@@ -150,11 +159,11 @@ fn handle_deletion(
     let locale = context.locale;
     let empty = Element::new("configuration");
     let kind = ObjectKind::of(find_object(cib.configuration().unwrap_or(&empty), id)?);
-    let change = ChangeRequest::Delete { id: id.to_owned() };
+    let change = staging::after_staged(context, ChangeRequest::Delete { id: id.to_owned() });
     let mut rejection: Option<FormRejection> = None;
     if form.is_submission {
-        match commit_reviewed(context, form, &change) {
-            Ok(()) => return Ok(PageResponse::Redirect(ObjectRoute::List.path())),
+        match submit(context, form, &change, ObjectRoute::List.path()) {
+            Ok(next) => return Ok(next),
             Err(why) => rejection = Some(why),
         }
     }
@@ -165,12 +174,46 @@ fn handle_deletion(
         fields: render_definition(locale, cib, id, None),
         review: Review {
             change: Ok(&change),
+            is_device: false,
             rejection,
             path: &ObjectRoute::Delete(id.to_owned()).path(),
             back: &kind.map_or_else(|| ObjectRoute::List.path(), |it| home_of(it, Some(id))),
         },
     };
     Ok(PageResponse::Page(status, page.render(context, form)))
+}
+
+fn handle_staged(context: &PageContext, form: &FormFields) -> PageResponse {
+    let (locale, edits, list) = (
+        context.locale,
+        staging::staged(context),
+        ObjectRoute::List.path(),
+    );
+    let change = ChangeRequest::Batch(edits.clone());
+    let rejection = match form
+        .is_submission
+        .then(|| submit(context, form, &change, list.clone()))
+    {
+        Some(Ok(next)) => return next,
+        result => result.and_then(Result::err),
+    };
+    let status = rejection.as_ref().map_or(StatusCode::OK, |it| it.status);
+    let commands = html! {
+        ol.members { @for edit in &edits { li { code { (edit.command_line()) } } } }
+    };
+    let page = FormPage {
+        title: locale.review_staged().to_owned(),
+        introduction: html! { p { (locale.staged_count(edits.len())) } },
+        fields: tile("edits", locale.your_changes(), "", &commands),
+        review: Review {
+            change: Ok(&change),
+            is_device: false,
+            rejection,
+            path: &ObjectRoute::Staged.path(),
+            back: &list,
+        },
+    };
+    PageResponse::Page(status, page.render(context, form))
 }
 
 /// The parts of a form's page.

@@ -2,16 +2,18 @@
 
 use maud::{Markup, html};
 
+use super::{route::ObjectRoute, staging};
 use crate::terms::CrmExit;
 use crate::ui::actions::{commit_options, render_commit_fields};
-use crate::ui::components::{StatusStyle, render_icon};
+use crate::ui::components::{StatusStyle, crm_message, render_icon};
 use crate::ui::configuration::hidden_commit_fields;
-use crate::ui::forms::FormFields;
+use crate::ui::forms::{FormFields, PageResponse};
 use crate::ui::permissions::UiPermission;
 use crate::ui::plan::{
     FormRejection, commit_change, describe_effect, render_diff, render_plan, reviewed_plan,
 };
 use crate::ui::snapshot::PageContext;
+use systole_admin::change::risks::{DeviceCheck, try_on_nodes};
 use systole_admin::change::{ChangeRequest, CommitRejection, plan};
 
 /// Identifies the requested change. A commit must match the previewed change as well as the plan,
@@ -20,8 +22,47 @@ fn digest_of(change: &ChangeRequest) -> String {
     crate::xml::digest::bytes(format!("{change:?}").as_bytes())
 }
 
+/// Stages, discards or commits the change, as the pressed button says. A commit leads to `home`.
+pub(super) fn submit(
+    context: &PageContext,
+    form: &FormFields,
+    change: &ChangeRequest,
+    home: String,
+) -> Result<PageResponse, FormRejection> {
+    let (staged, next) = match form.get("do") {
+        Some("stage") => {
+            let checked = change.apply_to_copy(&mut *context.user_access(), context.cib().clone());
+            checked.map_err(|it| FormRejection::from(&it))?;
+            (Some(change), ObjectRoute::List.path())
+        }
+        Some("discard") => (None, home),
+        _ => commit_reviewed(context, form, change).map(|()| (None, home))?,
+    };
+    staging::set_staged(context, staged);
+    Ok(PageResponse::Redirect(next))
+}
+
+/// Has the nodes log in to the fence devices of the change, and renders the result.
+fn render_device_test(context: &PageContext, change: &ChangeRequest) -> Markup {
+    let (access, old) = (&mut *context.user_access(), context.cib());
+    let Ok(new) = change.apply_to_copy(access, old.clone()) else {
+        return html! {};
+    };
+    let trial = try_on_nodes(access, old.root(), new.root(), DeviceCheck::Contact);
+    let problems: Vec<_> = trial
+        .risks
+        .into_iter()
+        .map(|it| it.text)
+        .chain(trial.unchecked)
+        .collect();
+    html! {
+        @for it in &problems { (render_verdict(StatusStyle::ALERT, &crm_message(it))) }
+        @if problems.is_empty() { p { (context.locale.device_test_result(trial.checked > 1)) } }
+    }
+}
+
 /// Commits the change if it is the one that the user has reviewed.
-pub(super) fn commit_reviewed(
+fn commit_reviewed(
     context: &PageContext,
     form: &FormFields,
     change: &ChangeRequest,
@@ -48,6 +89,8 @@ pub(super) struct Review<'a> {
     pub(super) change: Result<&'a ChangeRequest, Markup>,
     /// Why the submitted change was not committed.
     pub(super) rejection: Option<FormRejection>,
+    /// Whether the form is for a fence device, which can be tested.
+    pub(super) is_device: bool,
     /// The path of the form.
     pub(super) path: &'a str,
     /// Where `Cancel` leads.
@@ -95,7 +138,10 @@ impl Review<'_> {
             section.tile.stack #plan aria-labelledby="plan-title" tabindex="-1" {
                 h2 #plan-title { (locale.preview_heading()) }
                 div #rejection role="alert" { @if let Some(it) = &self.rejection { (render_error(it)) } }
-                div.stack #effect { (details) }
+                div.stack #effect {
+                    @if let Some(change) = ready.filter(|_| form.get("do") == Some("test")) { (render_device_test(context, change)) }
+                    (details)
+                }
                 div.stack #options {
                     @if ready.is_some() { (render_commit_fields(context, form)) } @else { (hidden_commit_fields(form)) }
                     @if let Err(why) = &allowed { p { small { (why) } } }
@@ -104,6 +150,11 @@ impl Review<'_> {
                     // Enter in a field presses the first button, which must not be the commit.
                     button #preview formaction=(format!("{}/plan#plan", self.path)) formnovalidate { (locale.preview_button()) }
                     @if ready.is_some() && allowed.is_ok() { " " button.do #commit { (label) } }
+                    @if self.path == ObjectRoute::Staged.path() { " " button #discard name="do" value="discard" formnovalidate { (locale.discard_changes()) } }
+                    @else if ready.is_some() { " " button #stage name="do" value="stage" formnovalidate { (locale.stage()) } }
+                    @if ready.is_some() && self.is_device {
+                        " " button #test name="do" value="test" formaction=(format!("{}/plan#plan", self.path)) formnovalidate { (locale.test_device()) }
+                    }
                     " " a.button href=(self.back) { (locale.cancel()) }
                 }
             }

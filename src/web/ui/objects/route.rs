@@ -22,6 +22,8 @@ pub(in crate::ui) enum ObjectRoute {
     Edit(String),
     Delete(String),
     Properties,
+    /// The review of the staged edits.
+    Staged,
 }
 
 impl ObjectRoute {
@@ -32,6 +34,7 @@ impl ObjectRoute {
             ["objects", id, "edit"] => Self::Edit((*id).to_owned()),
             ["objects", id, "delete"] => Self::Delete((*id).to_owned()),
             ["new", kind] => Self::New(NEW_KINDS.iter().find(|it| it.1 == *kind)?.0),
+            ["staged"] => Self::Staged,
             ["properties"] => Self::Properties,
             _ => return None,
         })
@@ -39,6 +42,7 @@ impl ObjectRoute {
 
     pub(in crate::ui) fn path(&self) -> String {
         let rest = match self {
+            Self::Staged => "staged".to_owned(),
             Self::List => "objects".to_owned(),
             Self::Edit(id) => format!("objects/{}/edit", percent_encode(id)),
             Self::Delete(id) => format!("objects/{}/delete", percent_encode(id)),

@@ -6,6 +6,24 @@ use crate::i18n::texts;
 use systole_admin::change::form::{FieldSection, ObjectKind};
 
 texts! {
+    stage { en "Stage and continue" de "Vormerken und fortfahren" zh "暂存并继续" }
+    review_staged { en "Review the staged edits" de "Vorgemerkte Änderungen prüfen" zh "查看暂存的更改" }
+    staged_count(count: usize) {
+        en { count: 1 => "One edit is staged and not yet in effect.", _ => "{count} edits are staged and not yet in effect." }
+        de { count: 1 => "Eine Änderung ist vorgemerkt und noch nicht wirksam.", _ => "{count} Änderungen sind vorgemerkt und noch nicht wirksam." }
+        zh "已暂存 {count} 项更改，尚未生效。"
+    }
+    rollback_in_use(change: u64) {
+        en "Not possible while change {change} awaits confirmation."
+        de "Nicht möglich, solange Änderung {change} auf Bestätigung wartet."
+        zh "更改 {change} 等待确认期间不可用。"
+    }
+    test_device { en "Test the device" de "Gerät testen" zh "测试设备" }
+    device_test_result(has_run: bool) {
+        en { has_run: true => "The test of the changed parameters found no fault.", false => "The test needs two online nodes and administrator rights." }
+        de { has_run: true => "Der Test der geänderten Parameter fand keinen Fehler.", false => "Der Test erfordert zwei aktive Knoten und Administratorrechte." }
+        zh { has_run: true => "对已更改参数的测试未发现故障。", false => "测试需要两个在线节点和管理员权限。" }
+    }
     /// `strength` says whether the score is infinite, and whether it is negative.
     location_sentence(strength: (bool, bool), rsc: &str, node: &str, score: &str) {
         en { strength: (true, true) => "{rsc} never runs on {node}", (_, true) => "{rsc} avoids {node} ({score})", _ => "{rsc} prefers {node} ({score})" }

@@ -1,0 +1,69 @@
+//! Edits that a user has staged for one commit. They are kept in this process, because they may
+//! contain passwords.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use maud::{Markup, html};
+
+use super::route::ObjectRoute;
+use crate::cib::Cib;
+use crate::clock::Mono;
+use crate::ui::permissions::UiPermission;
+use crate::ui::snapshot::PageContext;
+use systole_admin::change::ChangeRequest;
+
+/// Forgotten edits must not join a much later commit.
+const LIFETIME_MS: u64 = 3_600_000;
+
+/// Each user's edits, and the time of the last one.
+static STAGED: Mutex<BTreeMap<String, (Mono, Vec<ChangeRequest>)>> = Mutex::new(BTreeMap::new());
+
+/// Returns the user's staged edits.
+pub(super) fn staged(context: &PageContext) -> Vec<ChangeRequest> {
+    let mut all = STAGED.lock().expect("the lock is not poisoned");
+    all.retain(|_, (at, _)| Mono::now().since(*at) < LIFETIME_MS);
+    let own = all
+        .get(&context.caller.user)
+        .filter(|_| context.check_permission(UiPermission::Configure).is_ok());
+    own.map(|(_, edits)| edits.clone()).unwrap_or_default()
+}
+
+/// Replaces the user's staged edits with those that `change` consists of, or with none.
+pub(super) fn set_staged(context: &PageContext, change: Option<&ChangeRequest>) {
+    let edits = match change {
+        Some(ChangeRequest::Batch(edits)) => edits.clone(),
+        change => Vec::from_iter(change.cloned()),
+    };
+    let mut all = STAGED.lock().expect("the lock is not poisoned");
+    all.insert(context.caller.user.clone(), (Mono::now(), edits));
+}
+
+/// Returns the staged edits followed by this one.
+pub(super) fn after_staged(context: &PageContext, edit: ChangeRequest) -> ChangeRequest {
+    match staged(context) {
+        edits if edits.is_empty() => edit,
+        edits => ChangeRequest::Batch([edits, vec![edit]].concat()),
+    }
+}
+
+/// Returns the CIB with the staged edits. If they no longer apply, the preview says why.
+pub(super) fn with_staged(context: &PageContext, cib: Cib) -> Cib {
+    let edits = ChangeRequest::Batch(staged(context));
+    edits
+        .apply_to_copy(&mut *context.user_access(), cib.clone())
+        .unwrap_or(cib)
+}
+
+/// Renders the reminder of staged edits, if there are any.
+pub(in crate::ui) fn render_staged_banner(context: &PageContext) -> Markup {
+    let (locale, count) = (context.locale, staged(context).len());
+    html! {
+        @if count > 0 {
+            div.band #staged {
+                p { (locale.staged_count(count)) }
+                a.button href=(ObjectRoute::Staged.path()) { (locale.review_staged()) }
+            }
+        }
+    }
+}
