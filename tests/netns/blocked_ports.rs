@@ -25,7 +25,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
 ];
 
-fn with_firewall(play: impl FnOnce(&Stage<'_>)) {
+pub(crate) fn with_firewall(play: impl FnOnce(&Stage<'_>)) {
     if !std::path::Path::new("/usr/sbin/nft").exists() {
         return crate::skip("nft is not installed");
     }
@@ -45,7 +45,7 @@ fn block_rpc(stage: &Stage<'_>, host: &str, hook: &str) {
     block(stage, host, hook, "tcp dport 5405");
 }
 
-fn block(stage: &Stage<'_>, host: &str, hook: &str, packets: &str) {
+pub(crate) fn block(stage: &Stage<'_>, host: &str, hook: &str, packets: &str) {
     let rules = format!(
         "nft add table inet blocked; \
          nft 'add chain inet blocked {hook} {{ type filter hook {hook} priority 0; }}'; \

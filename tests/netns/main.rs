@@ -50,6 +50,7 @@ mod metrics;
 mod outages;
 mod pair;
 mod paths;
+mod readiness;
 mod recovery;
 #[path = "../suite/released.rs"]
 mod released;
@@ -93,6 +94,7 @@ fn scenarios() -> Vec<Scenario> {
         takeover::SCENARIOS,
         lifecycle::SCENARIOS,
         failed_stops::SCENARIOS,
+        readiness::SCENARIOS,
         failure_handling::SCENARIOS,
         disks::SCENARIOS,
         sbd::SCENARIOS,

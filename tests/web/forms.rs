@@ -8,13 +8,15 @@ use systole::demo::service;
 use crate::browser::Browser;
 use crate::fixture::{Stage, on_empty_stage, patiently};
 
-const FLOWS: [(&str, fn(&Stage<'_>, &Browser)); 7] = [
+const FLOWS: [(&str, fn(&Stage<'_>, &Browser)); 9] = [
     ("an empty cluster gets a fenced web server", web_server),
     ("a duplicate address is reported", duplicate_address),
     ("an edit keeps the rest and merges", edit),
     ("the forms work without JavaScript", no_script),
     ("a promotable clone is switched over", switchover),
     ("a deletion names its consequences", deletion),
+    ("staged edits are one commit", staging),
+    ("a search selects what an action stops", bulk_action),
     ("the web server survives a power cut", power_cut),
 ];
 
@@ -297,6 +299,50 @@ fn deletion(stage: &Stage<'_>, anna: &Browser) {
     let consequences = ["deletes job, which runs on", "constraint job-with-web"];
     commit(anna, &consequences);
     assert!(!stage.crm(&["configure", "show"]).contains("job"));
+}
+
+fn staging(stage: &Stage<'_>, anna: &Browser) {
+    for id in ["batch1", "batch2"] {
+        anna.open("/configuration/new/resource?agent=ocf:systole:Dummy");
+        fill(anna, &[("object.id", id)]);
+        anna.reads("#plan:not([aria-busy])", &[id]);
+        anna.leave_by("#stage");
+    }
+    anna.reads("#staged", &["2"]);
+    assert!(!stage.crm(&["configure", "show"]).contains("batch"));
+    anna.open("/configuration/new/order");
+    fill(
+        anna,
+        &[("attribute.first", "batch1"), ("attribute.then", "batch2")],
+    );
+    commit(
+        anna,
+        &[
+            "primitive batch1",
+            "primitive batch2",
+            "order batch1-before-batch2",
+        ],
+    );
+    assert!(show(stage, "batch1-before-batch2").contains("batch1 batch2"));
+    assert_eq!(anna.text("#staged"), "");
+}
+
+fn bulk_action(stage: &Stage<'_>, anna: &Browser) {
+    await_idle(stage);
+    anna.open("/resources?sort=-name");
+    anna.type_in("#search", "10.77.0.100");
+    anna.loses("#selection", "batch1");
+    anna.reads("#selection", &["vip"]);
+    fill(anna, &[("q", "BATCH")]);
+    anna.loses("#selection", "vip");
+    anna.reads("#selection tbody tr", &["batch2"]);
+    anna.press("#select-all");
+    anna.press("button[formaction='/selection/stop']");
+    anna.reads("#plan", &["Stop batch1", "Stop batch2"]);
+    anna.leave_by("button.do");
+    for (id, is_stopped) in [("batch1", true), ("batch2", true), ("web", false)] {
+        assert_eq!(show(stage, id).contains("Stopped"), is_stopped, "{id}");
+    }
 }
 
 fn power_cut(stage: &Stage<'_>, _: &Browser) {

@@ -10,6 +10,7 @@ struct Script {
     last_heard: LastHeard,
     offline: BTreeSet<String>,
     history: Vec<RecordedChange>,
+    suspensions: Vec<(Incident, Mono)>,
 }
 
 impl Script {
@@ -31,6 +32,7 @@ impl Script {
             at: Mono(at),
             services: [("db".to_owned(), service)].into(),
             offline_nodes: self.offline.clone(),
+            suspensions: self.suspensions.clone(),
             history: [("db".to_owned(), self.history.clone())].into(),
         };
         self.tracker.observe(&observation, &self.last_heard);
@@ -95,6 +97,22 @@ fn an_address_that_is_released_from_a_suspected_node_was_down_since_its_last_hea
         script.runs(10_100, "h2");
         assert_eq!(script.ended(), [(from, 10_100)]);
     }
+}
+
+#[test]
+fn a_suspension_counts_once() {
+    let mut script = Script::running();
+    let incident = Incident {
+        resources: vec!["db".into()],
+        nodes: vec!["h1".into()],
+        from_ms: 1,
+        duration_ms: 3_400,
+    };
+    script.suspensions.push((incident, Mono(5_000)));
+    script.runs(9_000, "h1");
+    script.runs(10_000, "h1");
+    assert_eq!(script.ended(), [(5_000, 8_400)]);
+    assert_eq!(script.metrics(20_000)[..2], [0.0, 3.4]);
 }
 
 #[test]

@@ -343,3 +343,18 @@ tests:
       exp_annotations:
         summary: 'real server 10.0.0.1:80 of lb fails its health checks on all nodes'
         runbook: 'crm explain lb shows the health check result'
+- interval: 1m
+  input_series:
+  - series: 'systole_readiness_faults{job="web",instance="h1:9664",node="h2"}'
+    values: '0x5 1x20'
+  alert_rule_test:
+  - eval_time: 8m
+    alertname: SystoleNotReady
+    exp_alerts: []
+  - eval_time: 12m
+    alertname: SystoleNotReady
+    exp_alerts:
+    - exp_labels: {job: 'web', node: 'h2', severity: 'ticket'}
+      exp_annotations:
+        summary: 'h2 has found a fault that may prevent a failover'
+        runbook: 'crm doctor names the cause and the remedy'

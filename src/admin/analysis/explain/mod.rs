@@ -28,7 +28,7 @@ mod suggested_action;
 mod suggestions;
 mod summary;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod time;
 pub mod transition;
 pub mod types;

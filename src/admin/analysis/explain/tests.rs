@@ -11,7 +11,7 @@ use crate::{
     xml::{Element, Limits, parse},
 };
 
-const NOW_S: i64 = 1_700_000_000;
+pub(crate) const NOW_S: i64 = 1_700_000_000;
 /// An exit code that is recorded with an exit reason.
 const WRONG_PASSWORD: i32 = 42;
 const DB: &str = "primitive db ocf:systole:Stateful\nclone dbs db meta promotable=true";
@@ -20,11 +20,11 @@ const FENCING: &str = "property stonith-enabled=true\nprimitive power stonith:fe
 
 /// A CIB with the online nodes a, b and c.
 #[derive(Clone)]
-struct Cluster(Cib);
+pub(crate) struct Cluster(pub(crate) Cib);
 
 impl Cluster {
     /// Creates a cluster without fencing, applies the crm statements and lets it converge.
-    fn new(statements: &[&str]) -> Self {
+    pub(crate) fn new(statements: &[&str]) -> Self {
         let (mut nodes, mut states) = (String::new(), String::new());
         for (id, name) in [(1, "a"), (2, "b"), (3, "c")] {
             nodes += &format!("<node id='{id}' uname='{name}'/>");
@@ -468,14 +468,14 @@ fn a_group_member_is_not_its_own_cause() {
     let cluster = Cluster::new(&[
         &dummies(&["p1", "p2", "t1", "t2"]),
         "group prod p1 p2\ngroup test t1 t2\ncolocation apart -100: prod test",
-        "node 3: c attributes standby=on\nlocation home prod 10: a",
+        "location prod-not-c prod -inf: c\nlocation test-not-c test -inf: c",
     ]);
-    let banned = cluster.with("location cli-ban-prod-on-a prod -inf: a");
+    let banned = cluster.with("location cli-ban-prod-on-b prod -inf: b");
     banned.expect(
         "t1",
         &[
             "colocation apart",
-            "cli-ban-prod-on-a",
+            "cli-ban-prod-on-b",
             "!colocated with t1",
         ],
     );

@@ -1,1 +1,82 @@
-//! Tests.
+//! Tests of what is checked on a node, and of what a recorded fault does to the drill.
+
+use systole_cluster::readiness::{Fault, FaultKind, record_command};
+
+use super::{Dependency, candidates, current_faults};
+use crate::analysis::explain::tests::{Cluster, NOW_S};
+use crate::analysis::forecast::drill_each_node;
+use crate::cib::{Cib, apply_to_file};
+use crate::policy::Input;
+use crate::terms::NodeId;
+
+const WEB: &str = "primitive web ocf:systole:Dummy\nlocation home web 100: a";
+
+fn with_fault(cib: &Cib, node: NodeId, fault: &Fault) -> Cib {
+    apply_to_file(cib, &record_command(node, std::slice::from_ref(fault))).cib
+}
+
+/// Returns why `web` would not survive the loss of a.
+fn loss(cib: &Cib) -> Option<String> {
+    let results = drill_each_node(cib, None).expect("the drill runs");
+    let mut losses = results[0].losses();
+    losses.find(|it| it.0 == "web").map(|it| it.1.to_owned())
+}
+
+#[test]
+fn candidates_exclude_banned_and_stopped_resources_and_know_what_a_failover_brings() {
+    let Cluster(cib) = Cluster::new(&[
+        "primitive files ocf:heartbeat:Filesystem\nprimitive db ocf:heartbeat:pgsql\ngroup g files db",
+        "primitive off ocf:systole:Dummy meta target-role=Stopped",
+        "primitive banned ocf:systole:Dummy\nlocation never banned -inf: b",
+        "primitive rival ocf:systole:Dummy\ncolocation apart -inf: rival g",
+    ]);
+    let found = candidates(cib.root(), "b", &[].into(), &Input::at(NOW_S));
+    let found: Vec<_> = found
+        .iter()
+        .map(|it| (it.id.as_str(), it.dependency))
+        .collect();
+    assert_eq!(
+        found,
+        [
+            ("db", Dependency::Storage),
+            ("files", Dependency::None),
+            ("rival", Dependency::None)
+        ]
+    );
+}
+
+#[test]
+fn resource_is_lost_only_if_every_standby_node_has_a_fault() {
+    let fault = Fault::new(FaultKind::Software, "web", "httpd is\nnot installed");
+    let one = with_fault(&Cluster::new(&[WEB]).0, NodeId(2), &fault);
+    assert_eq!(loss(&one), None);
+    let both = with_fault(&one, NodeId(3), &fault);
+    let why = loss(&both).expect("web is lost");
+    assert!(why.contains("httpd is not installed"), "{why}");
+    let texts: Vec<_> = current_faults(&both)
+        .into_iter()
+        .map(|it| it.text)
+        .collect();
+    assert_eq!(texts, ["web cannot start on b, c: httpd is not installed"]);
+}
+
+#[test]
+fn broken_fence_device_loses_the_resource() {
+    let fencing = "property stonith-enabled=true\nprimitive power stonith:fence_x params pcmk_host_list=a,b,c";
+    let Cluster(sound) = Cluster::new(&[WEB, fencing]);
+    assert_eq!(loss(&sound), None);
+    let fault = Fault {
+        target: Some("a".into()),
+        ..Fault::new(FaultKind::Device, "power", "login denied")
+    };
+    let broken = with_fault(&with_fault(&sound, NodeId(2), &fault), NodeId(3), &fault);
+    let why = loss(&broken).expect("web is lost");
+    assert!(why.contains("login denied"), "{why}");
+}
+
+#[test]
+fn survivors_that_cannot_reach_each_other_lose_quorum() {
+    let fault = Fault::new(FaultKind::Link, "c", "no response at TCP 5405");
+    let why = loss(&with_fault(&Cluster::new(&[WEB]).0, NodeId(2), &fault)).expect("web is lost");
+    assert!(why.contains("TCP 5405"), "{why}");
+}
