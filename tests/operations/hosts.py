@@ -1,0 +1,164 @@
+"""Three hosts in namespaces that boot systemd and run the packages. This process is their switch and client."""
+
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+SHARED = Path("/mnt")
+NAMES = ["host1", "host2", "host3"]
+BMC = """name "host{n}"
+set_working_mc 0x20
+startlan 1
+addr 203.0.113.1{n} 623
+priv_limit admin
+allowed_auths_admin md5
+guid a123456789abcdefa123456789abcde{n}
+endlan
+chassis_control "/mnt/power host{n}"
+user 2 true "admin" "secret" admin 10 md5
+"""
+
+
+def sh(script, prefix=(), check=True):
+    """Returns the exit code and the output."""
+    with tempfile.TemporaryFile("w+", errors="replace") as output:
+        command = [*prefix, "timeout", "-k2", "150", "bash", "-c", script]
+        code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+        output.seek(0)
+        text = output.read()
+    if check and code:
+        raise OSError(f"{script}: exit {code}: {text}")
+    return code, text
+
+
+def within(seconds, condition):
+    end = time.monotonic() + seconds
+    while not (result := condition()) and time.monotonic() < end:
+        time.sleep(0.4)
+    return result
+
+
+def need(what, condition, seconds=90):
+    if not within(seconds, condition):
+        raise TimeoutError(what)
+
+
+def take_lines(name):
+    """Empties a shared log, and returns the words that it had."""
+    path = SHARED / name
+    words = path.read_text().split() if path.exists() else []
+    path.write_text("")
+    return words
+
+
+def enter(packages):
+    """Runs the program again in namespaces without a route to the outside, and sets up the network."""
+    if "HOSTS_CGROUP" not in os.environ:
+        own = Path("/proc/self/cgroup").read_text().split("0::")[-1].strip()
+        group = tempfile.mkdtemp(dir=sh("findmnt -no TARGET -t cgroup2")[1].split()[0] + own)
+        environment = {"PATH": "/usr/sbin:/usr/bin", "LANG": "C.UTF-8", "HOME": "/root", "HOSTS_CGROUP": group}
+        unshare = ["setpriv", "--pdeathsig", "KILL", "unshare", "-mnpiu", "--kill-child", "--mount-proc"]
+        try:
+            sys.exit(subprocess.call([*unshare, sys.executable, "-uB", *sys.argv], env=environment))
+        finally:
+            within(10, lambda: not sh(f"find {group} -depth -type d -delete", check=False)[0])
+    sh(f"""set -e; mount -t tmpfs tmpfs /mnt; cp {HERE}/power {HERE}/boot /mnt
+        for it in {packages}/*.deb; do dpkg-deb -x $it /mnt/packages; done
+        ip link set lo up; ip link add br0 up address 02:00:00:00:00:fe type bridge; ip address add 192.0.2.1/24 dev br0
+        printf 'mc_setbmc 0x20\\nmc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02\\nmc_enable 0x20\\n' >/mnt/bmc""")
+    for n in (1, 2, 3):
+        (SHARED / f"bmc{n}").write_text(BMC.format(n=n))
+        sh(f"ip address add 203.0.113.1{n} dev lo; setsid -f ipmi_sim -n -c /mnt/bmc{n} -f /mnt/bmc -s /mnt")
+
+
+class Host:
+    def __init__(self, name):
+        self.name, self.home, self.address = name, SHARED / name, f"192.0.2.1{name[-1]}"
+        shutil.rmtree(self.home, ignore_errors=True)
+        sh(f"mkdir -p {self.home}/{{upper,work,root}}")
+        self.power_on()
+
+    @property
+    def is_on(self):
+        return (self.home / "on").exists()
+
+    def power_on(self):
+        group = tempfile.mkdtemp(dir=os.environ["HOSTS_CGROUP"])
+        script = f"chmod 755 {group}; echo 0 >{group}/cgroup.procs; exec unshare -mnuipCf /mnt/boot {self.name}"
+        with open(self.home / "console", "w") as console:
+            holder = subprocess.Popen(["sh", "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=console)
+        assert holder.stdout.readline() == b"ready\n", (self.home / "console").read_text()
+        self.pid = int(sh(f"pgrep -P {holder.pid}")[1])
+        peer = f"eth0 address 02:00:00:00:00:0{self.name[-1]} netns {self.pid}"
+        sh(f"ip link add {self.name} up master br0 type veth peer name {peer}; cd {self.home}; rm -f cut; touch on")
+        self.run(f"ip link set eth0 up gso_max_segs 1; ip address add {self.address}/24 brd + dev eth0")
+        self.run("ip route add 203.0.113.0/24 via 192.0.2.1")
+        os.write(holder.stdin.fileno(), b"\n")
+        threading.Thread(target=self.await_power_cut, args=[holder], daemon=True).start()
+        need("the boot", lambda: self.succeeds("systemctl is-active dbus"))
+
+    def await_power_cut(self, holder):
+        while holder.poll() is None and not (self.home / "cut").exists():
+            time.sleep(0.1)
+        sh(f"ip link delete {self.name}", check=False)
+        if holder.poll() is None:
+            os.kill(self.pid, signal.SIGKILL)
+        holder.communicate()
+        (self.home / "on").unlink()
+
+    def crash(self):
+        (self.home / "cut").touch()
+        need("the power cut", lambda: not self.is_on)
+
+    def run(self, script, check=True):
+        prefix = ["nsenter", "-t", str(self.pid), "-m", "-n", "-u", "-i", "-p", "-C"]
+        return sh('crm() { systole crm "$@"; }; ' + script, prefix, check)
+
+    def output(self, script):
+        return self.run(script, check=False)[1]
+
+    def succeeds(self, script):
+        return not self.run(script, check=False)[0]
+
+
+class Cluster:
+    """A new cluster, on whose hosts `preparation` has run."""
+
+    def __init__(self, preparation):
+        self.hosts = [Host(name) for name in NAMES]
+        for host in self.hosts:
+            host.run(preparation)
+            command = "init" if host is self.any else "join " + self.any.run("systole token")[1].split()[-1]
+            host.run(f"systole {command} --name {host.name} --address {host.address}")
+            need("the daemon", lambda: self.any.succeeds("systole token"))
+        self.await_online()
+        take_lines("fenced")
+
+    @property
+    def any(self):
+        return next(it for it in self.hosts if it.is_on)
+
+    def await_online(self):
+        need("all nodes", lambda: "Online: [ host1 host2 host3 ]" in self.any.output("crm_mon -1"))
+
+    def load(self, text, method="update"):
+        (SHARED / "load.crm").write_text(text + "\n")
+        self.any.run(f"crm -F configure load {method} /mnt/load.crm")
+
+    def settle(self):
+        """Waits until the cluster is idle. The node that is asked may be fenced meanwhile."""
+        return any(self.any.succeeds("sleep 0.3; crm_resource --wait --timeout=30s") for _ in range(2))
+
+    def holder(self, address):
+        return next((it for it in self.hosts if it.is_on and f" {address}/" in it.output("ip -o address")), None)
+
+    def destroy(self):
+        for host in self.hosts:
+            host.crash()
