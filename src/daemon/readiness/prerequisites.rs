@@ -14,7 +14,7 @@ use systole_cluster::readiness::{Fault, FaultKind, inspect_units};
 
 use crate::executor::agent::find::{self, AgentLookupError};
 use crate::executor::agent::{AgentEnvironment, systemd};
-use crate::process::secrets;
+use crate::process::{nss, secrets};
 use crate::raft::Member;
 
 const SYSTEMD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -174,7 +174,17 @@ async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<
             .find(|program| is_missing(agent_env, it, program));
         let missing =
             missing.map(|program| format!("unit {name} runs {program}, which is not installed"));
-        let obstacle = report.obstacle.or(missing);
+        let obstacle = report.obstacle.or(missing).or_else(|| {
+            // Elsewhere, a unit that starts before this one may generate the file.
+            let mut files = report.files.iter().filter(|file| {
+                it.is_testable() && file.starts_with("/etc/") && !file.contains(['*', '?', '['])
+            });
+            let cause = match files.find(|file| !Path::new(file).exists()) {
+                Some(file) => format!("{file} is missing"),
+                None => nss::ids(report.user.as_ref()?, None).err()?,
+            };
+            Some(format!("unit {name}: {cause}"))
+        });
         faults.extend(obstacle.map(|cause| Fault::new(FaultKind::Prerequisite, &it.id, &cause)));
         if report.is_enabled && !it.is_clone {
             let cause = format!("unit {name} is enabled (`systemctl disable {name}`)");

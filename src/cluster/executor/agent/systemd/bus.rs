@@ -63,6 +63,12 @@ trait Service {
     fn root_directory(&self) -> zbus::Result<String>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn root_image(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn user(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn dynamic_user(&self) -> zbus::Result<bool>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn environment_files(&self) -> zbus::Result<Vec<(String, bool)>>;
 }
 
 /// A program, its arguments, whether its failure is ignored, and details of its last run.
@@ -89,6 +95,19 @@ impl UnitProxy<'_> {
             .filter(|it| is_on_host && !it.2)
             .map(|it| it.0)
             .collect())
+    }
+
+    /// Returns the account that must exist, and the environment files that are not optional.
+    pub(super) async fn start_environment(&self) -> zbus::Result<(Option<String>, Vec<String>)> {
+        let service = self.service().await?;
+        let user = service.user().await?;
+        let is_account =
+            !user.chars().all(|c| c.is_ascii_digit()) && !service.dynamic_user().await?;
+        let files = service.environment_files().await?.into_iter();
+        Ok((
+            is_account.then_some(user),
+            files.filter(|it| !it.1).map(|it| it.0).collect(),
+        ))
     }
 
     async fn service(&self) -> zbus::Result<ServiceProxy<'_>> {

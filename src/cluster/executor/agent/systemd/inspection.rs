@@ -13,6 +13,10 @@ pub struct UnitReport {
     pub is_enabled: bool,
     /// The programs that a start must run.
     pub programs: Vec<String>,
+    /// The account under which they run.
+    pub user: Option<String>,
+    /// The environment files that a start must read.
+    pub files: Vec<String>,
 }
 
 /// Returns a report for each unit.
@@ -49,7 +53,10 @@ async fn inspect(manager: &ManagerProxy<'static>, name: &str) -> zbus::Result<Un
         )),
         _ => load_error(&unit, name).await?.and_then(|it| it.reason),
     };
+    let (user, files) = unit.start_environment().await.unwrap_or_default();
     Ok(UnitReport {
+        user,
+        files,
         name: name.to_owned(),
         obstacle,
         is_enabled: unit.unit_file_state().await.is_ok_and(|it| it == "enabled"),
