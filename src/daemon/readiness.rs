@@ -89,7 +89,9 @@ pub(super) async fn run_loop(service: Arc<Service>) {
             continue;
         };
         // A new fault counts once it is found twice in a row.
-        let is_in = |all: &[Fault], fault: &Fault| all.iter().any(|it| it.key() == fault.key());
+        let is_in = |all: &[Fault], fault: &Fault| {
+            fault.kind == FaultKind::Harmless || all.iter().any(|it| it.key() == fault.key())
+        };
         match unconfirmed.take() {
             Some(first) => faults.retain(|it| is_in(&recorded, it) || is_in(&first, it)),
             None if faults.iter().all(|it| is_in(&recorded, it)) => {}

@@ -33,6 +33,8 @@ pub enum FaultKind {
     EnabledUnit,
     /// A fence device does not list a node. That is harmless if another device does.
     NotTarget,
+    /// An agent rejects a configuration with which it has started: its validation is too strict.
+    Harmless,
     /// A kind that only a later release knows.
     #[serde(other)]
     Unknown,
@@ -46,7 +48,10 @@ impl FaultKind {
 
     /// Whether only a run of an agent finds it.
     pub fn needs_agent(self) -> bool {
-        matches!(self, Self::Device | Self::NotTarget | Self::Validation)
+        matches!(
+            self,
+            Self::Device | Self::NotTarget | Self::Validation | Self::Harmless
+        )
     }
 }
 
@@ -77,6 +82,16 @@ impl Fault {
             subject: subject.to_owned(),
             target: None,
             cause: words.join(" ").chars().take(MAX_CAUSE_CHARS).collect(),
+        }
+    }
+
+    /// Marks a rejection as harmless if the same one is known to be.
+    pub fn discount<'a>(&mut self, known: impl IntoIterator<Item = &'a Fault>) {
+        let is_same = |it: &Fault| {
+            it.kind == FaultKind::Harmless && it.subject == self.subject && it.cause == self.cause
+        };
+        if self.kind == FaultKind::Validation && known.into_iter().any(is_same) {
+            self.kind = FaultKind::Harmless;
         }
     }
 
@@ -154,7 +169,11 @@ pub fn recorded_faults(status: Option<&Element>) -> Vec<NodeFault> {
         let node = state.get("uname").unwrap_or_default();
         read(state).into_iter().map(|it| (node.to_owned(), it))
     });
-    all.filter(|(_, it)| is_current(it)).collect()
+    let mut all: Vec<NodeFault> = all.filter(|(_, it)| is_current(it)).collect();
+    let harmless = all.iter().filter(|(_, it)| it.kind == FaultKind::Harmless);
+    let harmless: Vec<Fault> = harmless.map(|(_, it)| it.clone()).collect();
+    all.iter_mut().for_each(|(_, it)| it.discount(&harmless));
+    all
 }
 
 /// Returns the write that replaces a node's record.

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use systole_admin::analysis::readiness::{Candidate, candidates};
 use systole_admin::masking::masker_for;
-use systole_cluster::readiness::{DeviceTest, DeviceTester, Fault, FaultKind, FencingCoverage};
+use systole_cluster::readiness::{
+    DeviceTest, DeviceTester, Fault, FaultKind, FencingCoverage, recorded_faults,
+};
 use systole_core::language::secret::mask_values;
 use tokio::sync::{Mutex, oneshot};
 
@@ -21,8 +23,11 @@ use crate::{agent_env, clock};
 const VALIDATE: &str = "validate-all";
 const VALIDATE_TIMEOUT_MS: u64 = 20_000;
 
+/// The first validation result of each resource since it became active here.
+type Baseline = BTreeMap<String, Option<String>>;
+
 /// A hung disk blocks at most one thread for the record and one for previews.
-static THREADS: [Mutex<()>; 2] = [const { Mutex::const_new(()) }; 2];
+static THREADS: [Mutex<Baseline>; 2] = [const { Mutex::const_new(Baseline::new()) }; 2];
 
 /// What to check.
 pub(super) enum Scope {
@@ -53,7 +58,7 @@ pub(super) struct Inspection {
 impl Inspection {
     /// Returns the faults. Dropping the future kills the running agent.
     pub(super) async fn run(self) -> Result<Vec<Fault>, String> {
-        let slot = THREADS[usize::from(matches!(self.scope, Scope::Change { .. }))]
+        let mut slot = THREADS[usize::from(matches!(self.scope, Scope::Change { .. }))]
             .lock()
             .await;
         let (sender, receiver) = oneshot::channel();
@@ -70,10 +75,11 @@ impl Inspection {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build();
-            let result = match runtime.map(|it| it.block_on(self.find_faults(&is_cancelled))) {
-                _ if was_cancelled.get() => Err("a node is being fenced".into()),
-                result => result.map_err(|e| e.to_string()),
-            };
+            let result =
+                match runtime.map(|it| it.block_on(self.find_faults(&mut slot, &is_cancelled))) {
+                    _ if was_cancelled.get() => Err("a node is being fenced".into()),
+                    result => result.map_err(|e| e.to_string()),
+                };
             drop(slot);
             let _ = sender.send(result);
         });
@@ -81,7 +87,11 @@ impl Inspection {
         receiver.await.map_err(|e| e.to_string())?
     }
 
-    async fn find_faults(&self, is_cancelled: &dyn Fn() -> bool) -> Vec<Fault> {
+    async fn find_faults(
+        &self,
+        baseline: &mut Baseline,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Vec<Fault> {
         let (me, input) = (&self.agent_env.node, clock::input_at(clock::wall_s()));
         let resources_of = |cib: &Cib| candidates(cib.root(), me.as_str(), &self.active, &input);
         // Devices are usually added before fencing is enabled.
@@ -102,17 +112,25 @@ impl Inspection {
             let old = std::mem::replace(&mut devices, devices_of(&cib));
             devices.retain(|it| !old.contains(it));
         }
+        baseline.retain(|id, _| self.active.contains(id));
         let mut faults = prerequisites::check(&self.agent_env, &resources, &self.members).await;
         resources.retain(|it| {
             let is_known = faults
                 .iter()
                 .any(|fault| fault.kind.prevents_start() && fault.subject == it.id);
-            // A running resource has its monitor.
-            !is_known && (is_change || !self.active.contains(&it.id))
+            // A running resource has its monitor, and is validated once.
+            !is_known && !baseline.contains_key(&it.id)
         });
+        faults.extend(
+            baseline.iter().filter_map(|(id, cause)| {
+                Some(Fault::new(FaultKind::Harmless, id, cause.as_ref()?))
+            }),
+        );
         if let Scope::Quick(earlier) = &self.scope {
             let applies = |fault: &&Fault| {
-                resources.iter().any(|it| it.id == fault.subject)
+                resources
+                    .iter()
+                    .any(|it| it.id == fault.subject && !self.active.contains(&it.id))
                     || devices
                         .iter()
                         .any(|(it, _)| it.id.as_str() == fault.subject)
@@ -135,9 +153,17 @@ impl Inspection {
             if offers[&key.0] && !results.contains_key(&key) {
                 results.insert(key.clone(), self.validate(it, stop()).await);
             }
-            let cause = results.get(&key).into_iter().flatten();
-            faults.extend(cause.map(|cause| Fault::new(FaultKind::Validation, &it.id, cause)));
+            let (cause, mut kind) = (results.get(&key).cloned().flatten(), FaultKind::Validation);
+            if !is_change && self.is_healthy_here(&it.id) && !is_cancelled() {
+                baseline.insert(it.id.clone(), cause.clone());
+                kind = FaultKind::Harmless;
+            }
+            faults.extend(cause.map(|cause| Fault::new(kind, &it.id, &cause)));
         }
+        let known = recorded_faults(self.cib.status());
+        faults
+            .iter_mut()
+            .for_each(|it| it.discount(known.iter().map(|it| &it.1)));
         let fence_env = agent_env::fence_environment(&self.agent_env);
         let mut tester = DeviceTester::new(&fence_env, &stop);
         for (device, target) in devices.iter().take_while(|_| !is_cancelled()) {
@@ -166,6 +192,21 @@ impl Inspection {
         faults
     }
 
+    /// Whether the resource is active here, with no failed or pending operation.
+    fn is_healthy_here(&self, id: &str) -> bool {
+        let states = self.cib.status().into_iter().flat_map(Element::children);
+        let own = states.filter(|it| it.get("uname") == Some(self.agent_env.node.as_str()));
+        let mut histories = own.filter_map(|it| {
+            it.descend(&["lrm", "lrm_resources"])?
+                .child_by_id("lrm_resource", id)
+        });
+        self.active.contains(id)
+            && histories.any(|it| {
+                it.children()
+                    .all(|op| matches!(op.get("rc-code"), Some("0" | "8")))
+            })
+    }
+
     async fn offers_validation(&self, agent: &AgentName) -> bool {
         if agent.standard() != Standard::Ocf {
             return false;
@@ -191,6 +232,10 @@ impl Inspection {
         params.push(("CRM_meta_timeout".into(), VALIDATE_TIMEOUT_MS.to_string()));
         // OCF 1.1: also check this host.
         params.push(("OCF_CHECK_LEVEL".into(), "10".into()));
+        // This agent rejects its own default, before it gets to the configuration file.
+        if resource.agent.kind == "nginx" && resource.param("status10url").is_none() {
+            params.push(("status10url".into(), "http://localhost/".into()));
+        }
         let call = Invocation {
             agent: resource.agent.clone(),
             rsc: resource.id.as_str().into(),

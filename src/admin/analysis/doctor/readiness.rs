@@ -51,7 +51,11 @@ fn finding(fault: FaultSummary) -> Option<Finding> {
             format!("systemctl disable UNIT      (on {nodes})"),
         ),
         // The health reports give these in more detail.
-        FaultKind::Host | FaultKind::Software | FaultKind::NotTarget | FaultKind::Unknown => {
+        FaultKind::Host
+        | FaultKind::Software
+        | FaultKind::NotTarget
+        | FaultKind::Harmless
+        | FaultKind::Unknown => {
             return None;
         }
     };

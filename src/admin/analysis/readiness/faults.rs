@@ -60,7 +60,7 @@ pub fn summarize_faults(faults: &[NodeFault]) -> Vec<FaultSummary> {
                 FaultKind::EnabledUnit => {
                     format!("{what} would run twice after a reboot of {on}: {cause}")
                 }
-                FaultKind::NotTarget | FaultKind::Unknown => return None,
+                FaultKind::NotTarget | FaultKind::Harmless | FaultKind::Unknown => return None,
             };
             let nodes = nodes.into_iter().map(str::to_owned).collect();
             Some(FaultSummary {

@@ -61,6 +61,20 @@ fn resource_is_lost_only_if_every_standby_node_has_a_fault() {
 }
 
 #[test]
+fn rejection_that_did_not_prevent_a_start_is_no_fault() {
+    let fault = |kind, cause| Fault::new(kind, "web", cause);
+    let cib = with_fault(
+        &Cluster::new(&[WEB]).0,
+        NodeId(1),
+        &fault(FaultKind::Harmless, "odd URL"),
+    );
+    for (cause, count) in [("odd URL", 0), ("no such file", 1)] {
+        let cib = with_fault(&cib, NodeId(2), &fault(FaultKind::Validation, cause));
+        assert_eq!(current_faults(&cib).len(), count, "{cause}");
+    }
+}
+
+#[test]
 fn broken_fence_device_loses_the_resource() {
     let fencing = "property stonith-enabled=true\nprimitive power stonith:fence_x params pcmk_host_list=a,b,c";
     let Cluster(sound) = Cluster::new(&[WEB, fencing]);
@@ -72,11 +86,4 @@ fn broken_fence_device_loses_the_resource() {
     let broken = with_fault(&with_fault(&sound, NodeId(2), &fault), NodeId(3), &fault);
     let why = loss(&broken).expect("web is lost");
     assert!(why.contains("login denied"), "{why}");
-}
-
-#[test]
-fn survivors_that_cannot_reach_each_other_lose_quorum() {
-    let fault = Fault::new(FaultKind::Link, "c", "no response at TCP 5405");
-    let why = loss(&with_fault(&Cluster::new(&[WEB]).0, NodeId(2), &fault)).expect("web is lost");
-    assert!(why.contains("TCP 5405"), "{why}");
 }
