@@ -611,7 +611,7 @@ fn failure_without_fail_count_is_cleaned_up_in_file() {
     };
     let output = cluster.run(&["explain db", "resource cleanup db", "explain db"]);
     assert!(
-        first_line(&output).ends_with("`crm resource cleanup db` resolves this."),
+        first_line(&output).contains("`crm resource cleanup db` resolves this, but only after"),
         "{output}"
     );
     let then = output.lines().last().unwrap_or_default();

@@ -153,7 +153,10 @@ fn reports_single_points_of_failure_and_untested_failover() {
     let found = run_doctor(&Cib::new(root), None, &[]);
     let lost = found.iter().find(|it| it.kind == "single-point");
     let lost = lost.expect("n1 is a single point of failure");
-    assert_eq!(lost.what, "without n1, pinned would be lost");
+    assert_eq!(
+        lost.what,
+        "without n1, pinned would be lost: no node may run it (n1: it is offline; n2: location l)"
+    );
     assert!(has(&found, "never-failed-over", "db"));
 }
 
