@@ -5,7 +5,7 @@ mod archive;
 mod nodes;
 mod restore;
 
-use std::io::{ErrorKind, IsTerminal as _, Write as _};
+use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -14,14 +14,12 @@ use std::process::ExitCode;
 use clap::Args;
 use systole_admin::access::{self, Access};
 use systole_admin::ops::cluster::cluster_status;
-use systole_admin::out::OutputWriter;
-use systole_admin::waiting::prompt_line;
 
 pub(super) use archive::Archive;
 pub use restore::{RestoreArgs, restore};
 
 use crate::clock::wall_s;
-use crate::outcome::{Failure, rpc_failure, run_and_report};
+use crate::outcome::{Failure, admin_failure, rpc_failure, run_and_report, warn};
 use crate::process::secrets::Secret;
 use crate::raft::{HistoryEntry, State, Store};
 use crate::rpc::{self, AdminRequest, AdminResponse, NodeConfig, Paths};
@@ -256,36 +254,4 @@ pub(super) fn io_failure(action: &str, path: &Path, error: std::io::Error) -> Fa
     let (exit, cause) = admin_failure(error.into());
     let text = format!("failed to {action} {}: {cause}", path.display());
     (exit, text)
-}
-
-pub(super) fn admin_failure(failure: systole_admin::failure::Failure) -> Failure {
-    match failure.help {
-        Some(help) => (failure.exit, format!("{}; {help}", failure.message)),
-        None => (failure.exit, failure.message),
-    }
-}
-
-/// Asks the operator to accept a risk. Without a terminal, fails with the risk followed by `hint`.
-pub(super) fn confirm(risk: &str, question: &str, hint: &str) -> Result<(), Failure> {
-    if !std::io::stdin().is_terminal() {
-        return Err((
-            CrmExit::UNSAFE,
-            format!("nothing was changed: {risk}{hint}"),
-        ));
-    }
-    warn(risk);
-    let answer = prompt_line(&mut std::io::stderr(), &format!("{question} [y/N]"));
-    let answer = answer.ok().flatten().unwrap_or_default();
-    match answer.trim().to_ascii_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err((CrmExit::UNSAFE, "nothing was changed".into())),
-    }
-}
-
-pub(super) fn warn(text: &str) {
-    // Nothing can be reported if standard error is closed.
-    let _ = writeln!(
-        OutputWriter::from_stream(std::io::stderr()),
-        "warning: {text}"
-    );
 }

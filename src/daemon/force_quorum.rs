@@ -17,11 +17,11 @@ use clap::Args;
 use systole_admin::access;
 use systole_admin::ops::{cluster::cluster_status, former_members};
 
-use crate::backup::{self, admin_failure, warn};
+use crate::backup;
 use crate::cib::{Cib, Command, Op, Origin, Target};
 use crate::clock::{input_at, wall_s};
 use crate::identity_switch::{self, IdentitySwitch, Secrets};
-use crate::outcome::{Failure, rpc_failure, run_and_report};
+use crate::outcome::{Failure, admin_failure, confirm, rpc_failure, run_and_report, warn};
 use crate::policy::facts::{self, Facts};
 use crate::raft::{ClusterChange, Member, State};
 use crate::rpc::{self, AdminRequest, AdminResponse, NodeConfig, Paths};
@@ -87,7 +87,7 @@ pub fn force_quorum(args: &ForceQuorumArgs) -> ExitCode {
             let question = "Is every other node powered off, or stopped until it rejoins?";
             let hint = "\nPower off the lost nodes, run `systole stop` on the others, then confirm \
                         with --yes";
-            backup::confirm(&risk, question, hint)?;
+            confirm(&risk, question, hint)?;
         }
         if backup::is_daemon_running(&paths) {
             // The cluster may have regained quorum during the prompt.

@@ -7,9 +7,9 @@ use systole_admin::analysis::readiness::current_faults;
 use systole_admin::ops::{cluster::cluster_status, facts::facts_of, readiness};
 
 use crate::addresses::format_addresses;
-use crate::backup::warn;
+
 use crate::clock::Mono;
-use crate::outcome::Failure;
+use crate::outcome::{Failure, warn};
 use crate::rpc::{NodeConfig, Paths};
 use crate::terms::CrmExit;
 

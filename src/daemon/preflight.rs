@@ -68,7 +68,7 @@ pub(super) fn check_reachable(own: &[SocketAddr], cluster: &[SocketAddr]) -> Res
 pub(super) fn warn_of_loopback_names(typed: &[String], resolved: &[SocketAddr]) {
     for (text, address) in typed.iter().zip(resolved) {
         if address.ip().is_loopback() && !text.contains(&address.ip().to_string()) {
-            crate::backup::warn(&format!("{text}: {}", describe_loopback(address)));
+            crate::outcome::warn(&format!("{text}: {}", describe_loopback(address)));
         }
     }
 }

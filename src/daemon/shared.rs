@@ -9,11 +9,11 @@ use tokio::sync::{oneshot, watch};
 use super::deliver;
 use super::guard;
 use super::remote;
-use super::service::metrics::LastPeerContact;
+
 use crate::cib::Cib;
 use crate::coordinator;
 use crate::fencer;
-use crate::terms::Term;
+use crate::terms::{NodeId, Term};
 
 /// A message to the main loop.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ pub(super) struct SharedState {
     /// node's current incarnation.
     pub(super) incarnations: deliver::NodeIncarnations,
     /// When this node last heard from each peer that it expects to hear from.
-    pub(super) heard: std::sync::Mutex<LastPeerContact>,
+    pub(super) heard: std::sync::Mutex<std::collections::BTreeMap<NodeId, crate::clock::Mono>>,
     /// The watchdog of this node, if it has one.
     pub(super) watchdog: std::sync::Mutex<Option<guard::WatchdogStatus>>,
     /// The IP addresses that the gate keeps silent, and since when.

@@ -11,10 +11,10 @@ use systole_admin::ops::configuration::ConfigSession;
 use systole_admin::ops::load::{self, InputFormat, LoadInput, LoadMode};
 
 use super::nodes::NodeMap;
-use super::{Archive, admin_failure, missing_secrets, node_paths, read_secrets, warn};
+use super::{Archive, missing_secrets, node_paths, read_secrets};
 use crate::cib::config::options;
 use crate::cib::{Cib, Command, Op, upgrade};
-use crate::outcome::{Failure, run_and_report};
+use crate::outcome::{Failure, admin_failure, run_and_report, warn};
 use crate::process::secrets::Secret;
 use crate::rpc::SecretRequest;
 use crate::terms::CrmExit;
@@ -207,7 +207,7 @@ fn confirm(file: &Path) -> Result<(), Failure> {
     );
     let question = "Is every such node powered off, or are its resources stopped?";
     let hint = ". Power off such nodes, then confirm with --yes";
-    super::confirm(&risk, question, hint)
+    crate::outcome::confirm(&risk, question, hint)
 }
 
 /// Sends a secret request to all members. Offline members fetch the secret when they return.

@@ -1,17 +1,11 @@
 //! The daemon's counters and gauges, for the metrics exporter. The exporter's other metrics come
 //! from the cluster status.
 
-use std::collections::BTreeMap;
-
 use super::Service;
 use crate::clock::Mono;
 use crate::counts::{self, MetricFamily};
 use crate::process::Usage;
 use crate::rpc::MetricsResponse;
-use crate::terms::NodeId;
-
-/// When this node last heard from each peer.
-pub(crate) type LastPeerContact = BTreeMap<NodeId, Mono>;
 
 impl Service {
     /// Collects all of the daemon's metrics.

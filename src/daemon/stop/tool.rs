@@ -15,9 +15,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use systole_admin::{access, analysis::readiness::shutdown_risk, ops};
 
-use crate::backup::{admin_failure, confirm, warn};
 use crate::clock::Mono;
-use crate::outcome::{Failure, rpc_failure, run_and_report};
+use crate::outcome::{Failure, admin_failure, confirm, rpc_failure, run_and_report, warn};
 use crate::rpc::{self, AdminRequest, AdminResponse, Paths};
 use crate::terms::{CrmExit, span};
 
