@@ -62,6 +62,10 @@ fn mistakes_are_named(stage: &Stage<'_>) {
     for (address, cause) in [
         ("10.77.0.300", "cannot start"),
         (&own, "address of node host2"),
+        (
+            "10.77.0.101; echo location l bad rule -inf: defined \\#uname",
+            "would not start",
+        ),
     ] {
         let line = format!(
             "(crm configure show; echo primitive bad ocf:systole:IPaddr2 params ip={address}) >/run/new.crm; \

@@ -91,6 +91,7 @@ pub fn probable_mistakes(access: &mut dyn Access, old: &Element, new: &Element) 
                 ChangeWarning::NoFailover { .. }
                     | ChangeWarning::Unfenceable { .. }
                     | ChangeWarning::Cycle(_)
+                    | ChangeWarning::Nowhere { instances: 0, .. }
             )
         };
         found.extend(

@@ -1,6 +1,7 @@
 //! Guard rails: warnings about consequences of a change that an operator may not expect. They are
 //! not errors, and the operator can proceed.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::converge::{PlacementMap, SimulationRun, is_orphan};
@@ -17,11 +18,11 @@ use crate::{
 /// A warning about a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChangeWarning {
-    /// A running resource will not run anywhere.
+    /// A running or new resource will not run anywhere.
     Nowhere {
         /// Id of the primitive.
         rsc: String,
-        /// Number of instances that were running.
+        /// Number of instances that were running; none if the resource is new.
         instances: usize,
         /// The reason, as given by `crm explain`.
         why: String,
@@ -105,6 +106,7 @@ impl fmt::Display for ChangeWarning {
                 why,
             } => {
                 let what = match instances {
+                    0 => format!("adds {rsc}, which would not start"),
                     1 => format!("stops {rsc}, which runs nowhere afterwards"),
                     n => format!("stops all {n} running instances of {rsc}"),
                 };
@@ -163,6 +165,7 @@ pub(crate) fn new_warnings(
     new: &Element,
 ) -> Vec<ChangeWarning> {
     let mut found = placement_warnings(without, with, new);
+    found.extend(unplaceable_additions(without, with, new));
     found.extend(fencing_warnings(without, with));
     let (old, now) = (
         &without.initial_outcome().facts,
@@ -243,6 +246,69 @@ fn placement_warnings(
         }
     }
     found
+}
+
+/// Returns a warning for each new resource that the constraints alone keep from starting.
+fn unplaceable_additions(
+    without: &SimulationRun,
+    with: &SimulationRun,
+    new: &Element,
+) -> Vec<ChangeWarning> {
+    let facts = &with.last.facts;
+    let old: BTreeSet<_> = without
+        .last
+        .facts
+        .rscs
+        .iter()
+        .filter(|it| !it.flags.removed)
+        .map(|it| it.xml_id.as_str())
+        .collect();
+    let ids = facts
+        .rscs
+        .iter()
+        .filter(|it| it.is_primitive())
+        .map(|it| it.xml_id.as_str());
+    let stopped: BTreeSet<_> = ids
+        .filter(|id| !old.contains(id) && active_nodes(&with.ends, id).is_empty())
+        .collect();
+    // A resource may be meant to wait for one of these.
+    let may_change = |it: &Element| match it.tag() {
+        "rsc_ticket" | "date_expression" | "master" => true,
+        "expression" => it.get("attribute") != Some("#uname"),
+        _ => {
+            it.get("name") == Some("promotable")
+                || it
+                    .get("value")
+                    .is_some_and(|it| it.eq_ignore_ascii_case("stopped"))
+        }
+    };
+    if stopped.is_empty()
+        || !with.converged
+        || facts.nodes.iter().any(|it| !it.online || it.standby)
+        || new.descendants().any(may_change)
+    {
+        return Vec::new();
+    }
+    let mut unconstrained = with.cib.clone();
+    unconstrained
+        .child_or_new("configuration")
+        .child_or_new("constraints")
+        .retain_children(|_| false);
+    let run = super::converge::simulate_until_stable(
+        &unconstrained,
+        &crate::clock::input_at(facts.now_s),
+    );
+    let blocked = stopped.into_iter().filter(|id| {
+        run.as_ref()
+            .is_ok_and(|it| !active_nodes(&it.ends, id).is_empty())
+    });
+    blocked
+        .map(|id| ChangeWarning::Nowhere {
+            rsc: id.to_owned(),
+            instances: 0,
+            why: explain::why_not_running(&with.last, id),
+        })
+        .collect()
 }
 
 /// Returns the fenced nodes, with reasons.
