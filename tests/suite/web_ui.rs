@@ -61,11 +61,11 @@ fn every_view_renders_and_resists_injection() {
     }
     for (path, expected) in [
         ("/", "one is running."),
-        ("/resources", "No resource is down."),
+        ("/resources", "one is running."),
         ("/resources/one", "one runs on n1"),
         ("/nodes", "All nodes are online."),
         ("/nodes/n1", "n1 is online."),
-        ("/timeline", "start of one on n1"),
+        ("/timeline", "one started on n1"),
         ("/configuration", "primitive one ocf:systole:Dummy"),
         ("/what-if", "If n1 fails, services are lost."),
     ] {
