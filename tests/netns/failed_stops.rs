@@ -9,6 +9,9 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("failed_stops::invalid_parameter_fences_nobody", || {
         on_stage_of(3, false, invalid_parameter_fences_nobody)
     }),
+    ("failed_stops::mistyped_agent_fences_nobody", || {
+        on_stage_of(3, false, mistyped_agent_fences_nobody)
+    }),
     ("failed_stops::broken_agent_fences_one_node", || {
         on_stage_of(3, false, broken_agent_fences_one_node)
     }),
@@ -71,6 +74,18 @@ fn invalid_parameter_fences_nobody(stage: &Stage<'_>) {
         .wait("the start", 30_000, || stage.lab.names().iter().any(runs))
         .unwrap();
     assert_eq!(count_in_logs(stage, "requesting fencing"), 0);
+}
+
+fn mistyped_agent_fences_nobody(stage: &Stage<'_>) {
+    for (agent, holders) in [("IPadr2", 0), ("IPaddr2", 1), ("Dummy", 0)] {
+        let line = format!(
+            "crm configure show vip | sed 's/ocf:systole:[^ ]*/ocf:systole:{agent}/' | crm -F configure load update -; crm cluster wait 20"
+        );
+        stage.cluster.run("host1", &["sh", "-c", &line]).unwrap();
+        let is_done = || stage.lab.holders(stage.vip).len() == holders;
+        stage.cluster.wait(agent, 30_000, is_done).unwrap();
+        assert_eq!(count_in_logs(stage, "requesting fencing"), 0);
+    }
 }
 
 fn broken_agent_fences_one_node(stage: &Stage<'_>) {

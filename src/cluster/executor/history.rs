@@ -45,6 +45,8 @@ pub(super) struct CachedResourceHistory {
     may_run: MayRun,
     /// Whether the resource may be promoted.
     promoted: bool,
+    /// Whether the last start found no agent to run, so that there is nothing to stop.
+    had_no_agent: bool,
     /// The state last sent to the guard.
     sent_to_guard: MayRun,
 }
@@ -72,6 +74,9 @@ impl CachedResourceHistory {
         };
         let is_running =
             outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
+        if command.op.task == Verb::Start || is_running {
+            self.had_no_agent = outcome.status == ExecStatus::NotInstalled;
+        }
         if updates_params && is_running {
             self.params = Some(without_meta_attributes(&command.params));
         }
@@ -93,6 +98,7 @@ impl CachedResourceHistory {
     pub(super) fn record_run_start(&mut self, command: &OperationCommand) {
         let activates = matches!(command.op.task, Verb::Start | Verb::MigrateFrom);
         if activates {
+            self.had_no_agent = false;
             // Whatever the result, the stop must use this start's parameters, not those of an
             // earlier run.
             self.params = Some(without_meta_attributes(&command.params));
@@ -131,6 +137,24 @@ impl CachedResourceHistory {
             timeout_ms: EMERGENCY_STOP_TIMEOUT_MS,
             kill_process_only: false,
         })
+    }
+
+    /// Makes a stop or demotion use the agent that runs the resource. If the configuration names
+    /// another one by now, that one would leave it running.
+    pub(super) fn keep_agent(&self, command: &mut OperationCommand) {
+        if let Some(running) = self.teardown().filter(|it| it.agent != command.agent)
+            && matches!(command.op.task, Verb::Stop | Verb::Demote)
+        {
+            command.agent = running.agent.clone();
+            command.params = self.stop_parameters(command);
+        }
+    }
+
+    /// Whether this is a stop that failed only because the agent is still missing.
+    pub(super) fn is_needless_stop(&self, command: &OperationCommand, outcome: &Outcome) -> bool {
+        self.had_no_agent
+            && command.op.task == Verb::Stop
+            && outcome.status == ExecStatus::NotInstalled
     }
 
     /// Returns the next invocation that takes the resource down, if it may be running.

@@ -674,6 +674,7 @@ impl Machine {
                         .iter()
                         .any(|(command, _)| command.op.rsc == *id)
                 };
+                rsc.history.keep_agent(&mut op.command);
                 if op.entry == PendingEntryState::Due
                     && op.unseen_stop.is_none()
                     && !has_deferred_results()
@@ -745,6 +746,9 @@ impl Machine {
         let QueuedOp {
             command, call_id, ..
         } = running.op;
+        if rsc.history.is_needless_stop(&command, &outcome) {
+            outcome = Outcome::done(0);
+        }
         self.journal.end(&command, &outcome);
         if running.dropped {
             if rsc.is_idle() && rsc.history == CachedResourceHistory::default() {

@@ -136,6 +136,14 @@ impl Fixture {
     }
 
     /// Runs a stop, which needs no metadata, and returns its status, exit code and reason.
+    /// Uses a resource of its own, because one whose stop has failed keeps its agent.
+    async fn stop_new(&mut self, agent: &str, timeout_ms: u64) -> (ExecStatus, i32, String) {
+        let op = format!("{}_stop_0", agent.replace(['.', '/'], ""));
+        self.send_command(agent, &op, timeout_ms).await;
+        let execution = self.result().await;
+        (execution.status, execution.rc.0, execution.exit_reason)
+    }
+
     async fn stop(&mut self, agent: &str, timeout_ms: u64) -> (ExecStatus, i32, String) {
         self.send_command(agent, "r_stop_0", timeout_ms).await;
         let execution = self.result().await;
@@ -257,11 +265,11 @@ async fn reports_agents_that_cannot_be_run() {
     let path = |name: &str| dir.join(name).display().to_string();
     let missing = format!("{}: No such file or directory", path("missing"));
     assert_eq!(
-        fixture.stop("missing", 5000).await,
+        fixture.stop_new("missing", 5000).await,
         (ExecStatus::NotInstalled, 5, missing)
     );
     fixture.agent("nointerp", "#!/no/such/sh\n", 0o755);
-    let (status, rc, reason) = fixture.stop("nointerp", 5000).await;
+    let (status, rc, reason) = fixture.stop_new("nointerp", 5000).await;
     assert_eq!((status, rc), (ExecStatus::NotInstalled, 5));
     assert!(
         reason.contains("interpreter in its first line is missing"),
@@ -270,14 +278,14 @@ async fn reports_agents_that_cannot_be_run() {
     fixture.agent("noexec", "#!/bin/sh\n", 0o644);
     let denied = format!("{}: Permission denied", path("noexec"));
     assert_eq!(
-        fixture.stop("noexec", 5000).await,
+        fixture.stop_new("noexec", 5000).await,
         (ExecStatus::Error, 4, denied)
     );
     fixture.agent("everybodys", "#!/bin/sh\n", 0o777);
-    let (_, rc, reason) = fixture.stop("everybodys", 5000).await;
+    let (_, rc, reason) = fixture.stop_new("everybodys", 5000).await;
     assert_eq!(rc, 4);
     assert!(reason.ends_with("fix it with chmod o-w"), "{reason}");
-    let (_, rc, reason) = fixture.stop("../../../bin/true", 5000).await;
+    let (_, rc, reason) = fixture.stop_new("../../../bin/true", 5000).await;
     assert!(
         rc == 5 && reason.contains("is not a valid agent name"),
         "{reason}"
@@ -290,13 +298,13 @@ async fn handles_signaled_agent_and_background_child() {
     fixture.agent("suicidal", "#!/bin/sh\nkill -SEGV $$\n", 0o755);
     let reason = "Resource agent interrupted by Segmentation fault signal".to_owned();
     assert_eq!(
-        fixture.stop("suicidal", 5000).await,
+        fixture.stop_new("suicidal", 5000).await,
         (ExecStatus::Error, 1, reason)
     );
     fixture.agent("forker", "#!/bin/sh\nsleep 15 &\nexit 0\n", 0o755);
     let before = Mono::now();
     assert_eq!(
-        fixture.stop("forker", 20_000).await,
+        fixture.stop_new("forker", 20_000).await,
         (ExecStatus::Done, 0, String::new())
     );
     assert!(Mono::now().since(before) < 10_000);
