@@ -357,6 +357,7 @@ pub enum ResourceCommand {
     /// Move a resource to another node
     #[command(
         alias = "migrate",
+        arg = extra::safe(),
         after_help = "Creates the constraint cli-prefer-RESOURCE (without NODE: \
              cli-ban-RESOURCE-on-NODE).\nIt is removed by `crm resource clear`, or automatically \
              when it expires.\nThe cluster option move-lifetime sets the default \
@@ -371,6 +372,7 @@ pub enum ResourceCommand {
     },
     /// Keep a resource off a node
     #[command(
+        arg = extra::safe(),
         after_help = "Examples:\n  crm resource ban vip node1\n  crm resource ban vip node1 for 2h"
     )]
     Ban {
@@ -523,6 +525,7 @@ pub enum NodeCommand {
     /// Put a node in standby: move all resources off it
     #[command(
         arg = extra::all_nodes(),
+        arg = extra::safe(),
         after_help = "Examples:\n  crm -w node standby node1\n  crm node standby node1 reboot"
     )]
     Standby {

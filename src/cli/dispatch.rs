@@ -55,13 +55,19 @@ fn dispatch_with_extra_args(
         ShellLevel::Resource {
             command: Some(LazySubcommand(ResourceCommand::Status { ids })),
         } if extra.json => cmd::resource::status_json(shell, &ids),
+        ShellLevel::Resource {
+            command: Some(LazySubcommand(ResourceCommand::Move { id, words })),
+        } => cmd::resource::relocate(shell, &id, &words, true, &extra),
+        ShellLevel::Resource {
+            command: Some(LazySubcommand(ResourceCommand::Ban { id, words })),
+        } => cmd::resource::relocate(shell, &id, &words, false, &extra),
         ShellLevel::Node {
             command: Some(LazySubcommand(command)),
         } => match command {
             NodeCommand::Show { node } if extra.json => {
                 cmd::node::show_json(shell, node.as_deref())
             }
-            NodeCommand::Standby { words } => cmd::node::standby(shell, words, extra.all_nodes),
+            NodeCommand::Standby { words } => cmd::node::standby(shell, words, &extra),
             NodeCommand::Online { node } => {
                 cmd::node::online(shell, followed_by(node, extra.words), extra.all_nodes)
             }

@@ -91,6 +91,12 @@ fn mistakes_are_named(stage: &Stage<'_>) {
         107,
         "local would be down",
     );
+    for line in [
+        "crm node standby --safe".into(),
+        format!("crm resource ban local {active} --safe"),
+    ] {
+        expect(stage, &active, &line, 107, "interface only");
+    }
     stage.cluster.check_daemons().unwrap();
 
     stage.cluster.signal_daemon(&active, Signal::USR2).unwrap();

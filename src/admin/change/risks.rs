@@ -5,8 +5,9 @@ use systole_cluster::readiness::ReadinessRequest;
 use super::plan::{GuardRail, forecast_steps};
 use crate::{
     access::Access,
-    analysis::{forecast::ChangeWarning, readiness::summarize_faults},
+    analysis::{explain::DryRunCib, forecast::ChangeWarning, readiness::summarize_faults},
     cib::{self, Command},
+    failure::Failure,
     ops::readiness,
     xml::{Element, write},
 };
@@ -36,6 +37,44 @@ pub struct Trial {
 
 fn differs(old: &Element, new: &Element, section: &str) -> bool {
     old.descend(&["configuration", section]) != new.descend(&["configuration", section])
+}
+
+fn is_small(cib: &Element) -> bool {
+    let count = |tag| cib.descendants().filter(|it| it.is(tag)).count();
+    count("node").pow(2) * count("primitive") <= MAX_FORECAST_SIZE
+}
+
+/// Returns the services that a standby, move or ban would leave down. `change` gets a copy of the CIB.
+/// With `is_thorough`, the nodes check again first, and a cluster of any size is forecast.
+pub fn relocation_risks(
+    access: &mut dyn Access,
+    is_thorough: bool,
+    change: impl FnOnce(&mut dyn Access) -> Result<(), Failure>,
+) -> Result<Vec<String>, Failure> {
+    if is_thorough {
+        readiness::refresh(access);
+    }
+    let old = access.deciding()?;
+    let has_peers = old
+        .section("nodes")
+        .is_some_and(|it| it.children().count() > 1);
+    if !(is_thorough || access.live() && has_peers && is_small(old.root())) {
+        return Ok(Vec::new());
+    }
+    let mut copy = DryRunCib(old.clone());
+    change(&mut copy)?;
+    let rails = forecast_steps(old.root(), &[copy.0.into_root()], None)?.rails;
+    let class = |id: &str| old.section("resources")?.find_id(id)?.get("class");
+    let risks = rails.iter().filter(|it| match it {
+        ChangeWarning::Nowhere { rsc, .. } => class(rsc) != Some("stonith"),
+        other => matches!(
+            other,
+            ChangeWarning::NonePromoted { .. }
+                | ChangeWarning::FailingStart(_)
+                | ChangeWarning::Cycle(_)
+        ),
+    });
+    Ok(risks.map(ToString::to_string).collect())
 }
 
 /// Has each node check the resources and fence devices that are new or different for it.
@@ -81,8 +120,7 @@ pub fn probable_mistakes(access: &mut dyn Access, old: &Element, new: &Element) 
     }
     let trial = try_on_nodes(access, old, new, DeviceCheck::Parameters);
     let mut found: Vec<String> = trial.risks.into_iter().map(|it| it.text).collect();
-    let count = |tag| new.descendants().filter(|it| it.is(tag)).count();
-    if count("node").pow(2) * count("primitive") <= MAX_FORECAST_SIZE
+    if is_small(new)
         && let Ok(forecast) = forecast_steps(old, std::slice::from_ref(new), None)
     {
         let is_latent = |it: &&ChangeWarning| {
@@ -91,6 +129,7 @@ pub fn probable_mistakes(access: &mut dyn Access, old: &Element, new: &Element) 
                 ChangeWarning::NoFailover { .. }
                     | ChangeWarning::Unfenceable { .. }
                     | ChangeWarning::Cycle(_)
+                    | ChangeWarning::FailingStart(_)
                     | ChangeWarning::Nowhere { instances: 0, .. }
             )
         };

@@ -5,6 +5,7 @@ use clap::{Arg, ArgAction, ArgMatches};
 
 const JSON: &str = "extra-json";
 const ALL_NODES: &str = "extra-all-nodes";
+const SAFE: &str = "extra-safe";
 const MORE_WORDS: &str = "extra-words";
 
 /// The values of the added arguments.
@@ -14,6 +15,8 @@ pub(crate) struct ExtraArgs {
     pub(crate) json: bool,
     /// Whether `--all` was given.
     pub(crate) all_nodes: bool,
+    /// Whether `--safe` was given.
+    pub(crate) safe: bool,
     /// The positional arguments that follow those of the enum variant.
     pub(crate) words: Vec<String>,
 }
@@ -29,6 +32,7 @@ impl ExtraArgs {
         let words = matches.try_get_many::<String>(MORE_WORDS).ok().flatten();
         ExtraArgs {
             json: is_set(JSON),
+            safe: is_set(SAFE),
             all_nodes: is_set(ALL_NODES),
             words: words.into_iter().flatten().cloned().collect(),
         }
@@ -41,6 +45,14 @@ pub(super) fn json() -> Arg {
         .long("json")
         .action(ArgAction::SetTrue)
         .help("Print JSON")
+}
+
+/// Declares `--safe`.
+pub(super) fn safe() -> Arg {
+    Arg::new(SAFE)
+        .long("safe")
+        .action(ArgAction::SetTrue)
+        .help("Refuse if a service could not continue elsewhere")
 }
 
 /// Declares `--all`.

@@ -158,6 +158,28 @@ pub(super) fn report_mistakes(
     Ok(())
 }
 
+/// Refuses (with `is_safe`), asks or warns if a standby, move or ban would leave a service down.
+pub(super) fn check_relocation(
+    shell: &mut Shell,
+    is_safe: bool,
+    change: impl FnOnce(&mut dyn crate::access::Access) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let found = match risks::relocation_risks(&mut *shell.access, is_safe, change) {
+        // The command reports its own errors, and works for a user who cannot read the whole CIB.
+        Err(_) if !is_safe => Vec::new(),
+        found => found?,
+    };
+    found.iter().for_each(|it| shell.warn(it));
+    match found.is_empty() {
+        false if is_safe => Err(Failure::new(
+            CrmExit::UNSAFE,
+            "nothing was changed, because a service would be down",
+        )),
+        false if shell.person && !shell.force => require_confirmation(shell),
+        _ => Ok(()),
+    }
+}
+
 fn should_prompt(shell: &Shell, options: &CommitArgs) -> bool {
     options.ask || (shell.person && !options.yes && !shell.force && !options.dry_run)
 }

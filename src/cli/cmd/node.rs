@@ -1,7 +1,7 @@
 //! `crm node`: standby, maintenance, attributes, fencing and removal of nodes.
 
 use crate::{
-    args::NodeCommand,
+    args::{ExtraArgs, NodeCommand},
     failure::Failure,
     language::{Document, ObjectSection, SecretMasker},
     ops::{
@@ -35,7 +35,7 @@ pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
                 }
             }
         }
-        NodeCommand::Standby { words } => standby(shell, words, false),
+        NodeCommand::Standby { words } => standby(shell, words, &ExtraArgs::default()),
         NodeCommand::Online { node } => online(shell, Vec::from_iter(node), false),
         NodeCommand::Maintenance { node } => maintenance(shell, node, true),
         NodeCommand::Ready { node } => maintenance(shell, node, false),
@@ -168,9 +168,16 @@ fn select_nodes(shell: &mut Shell, names: Vec<String>, all: bool) -> Result<Vec<
 }
 
 /// Puts nodes in standby. `words` are the node names, optionally followed by a lifetime.
-pub(crate) fn standby(shell: &mut Shell, mut words: Vec<String>, all: bool) -> Result<(), Failure> {
+pub(crate) fn standby(
+    shell: &mut Shell,
+    mut words: Vec<String>,
+    extra: &ExtraArgs,
+) -> Result<(), Failure> {
     let lifetime = words.pop_if(|word| matches!(word.as_str(), "forever" | "reboot"));
-    let nodes = select_nodes(shell, words, all)?;
+    let nodes = select_nodes(shell, words, extra.all_nodes)?;
+    super::commit::check_relocation(shell, extra.safe, |copy| {
+        node::set_permanent_standby(copy, &nodes, true).map(drop)
+    })?;
     if lifetime.as_deref() != Some("reboot") {
         let changed = node::set_permanent_standby(&mut *shell.access, &nodes, true)?;
         return shell.settle(changed);

@@ -1,6 +1,7 @@
 //! `crm resource`: starts, stops, moves and inspects resources.
 
 use crate::{
+    args::ExtraArgs,
     args::ResourceCommand,
     cib::{Cib, config::constraint},
     clock,
@@ -38,8 +39,12 @@ pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
         }
         ResourceCommand::Promote { id } => set_target_role(shell, &id, "Promoted"),
         ResourceCommand::Demote { id } => set_target_role(shell, &id, "Unpromoted"),
-        ResourceCommand::Move { id, words } => relocate(shell, &id, &words, true),
-        ResourceCommand::Ban { id, words } => relocate(shell, &id, &words, false),
+        ResourceCommand::Move { id, words } => {
+            relocate(shell, &id, &words, true, &ExtraArgs::default())
+        }
+        ResourceCommand::Ban { id, words } => {
+            relocate(shell, &id, &words, false, &ExtraArgs::default())
+        }
         ResourceCommand::Clear { id, node } => clear(shell, &id, node.as_deref()),
         ResourceCommand::Cleanup { id, node } => {
             clean_up(shell, id.as_deref(), node.as_deref(), false)
@@ -254,11 +259,21 @@ fn parse_move_request(
     Ok(request)
 }
 
-fn relocate(shell: &mut Shell, id: &str, words: &[String], prefer: bool) -> Result<(), Failure> {
+pub(crate) fn relocate(
+    shell: &mut Shell,
+    id: &str,
+    words: &[String],
+    prefer: bool,
+    extra: &ExtraArgs,
+) -> Result<(), Failure> {
     let cib = shell.cib()?;
     object::find_resource_element(cib.root(), id)
         .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     let request = parse_move_request(shell, &cib, words, prefer)?;
+    let force = shell.force;
+    super::commit::check_relocation(shell, extra.safe, |copy| {
+        moves::relocate(copy, id, &request, force).map(drop)
+    })?;
     let outcome = moves::relocate(&mut *shell.access, id, &request, shell.force)?;
     // Warn about a delayed move only on a live cluster. In a CIB file every node appears offline,
     // so the warning would be misleading.

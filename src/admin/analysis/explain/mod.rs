@@ -34,6 +34,7 @@ pub mod transition;
 pub mod types;
 mod waits;
 
+pub(crate) use suggestions::DryRunCib;
 pub(crate) use waits::describe_cycle;
 
 use std::collections::BTreeSet;

@@ -92,7 +92,7 @@ impl SuggestedChange {
 }
 
 /// An in-memory copy of a CIB for dry runs.
-struct DryRunCib(Cib);
+pub(crate) struct DryRunCib(pub(crate) Cib);
 
 impl Access for DryRunCib {
     fn cib(&mut self) -> Result<Cib, Failure> {

@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use systole_cluster::readiness::recorded_faults;
+
 use super::converge::{PlacementMap, SimulationRun, is_orphan};
 use crate::{
     analysis::explain,
@@ -61,6 +63,8 @@ pub enum ChangeWarning {
     NeverSettles,
     /// Actions wait for each other. Holds a description with the orderings.
     Cycle(String),
+    /// A resource moves to a node on which it cannot start. Holds a description with the cause.
+    FailingStart(String),
     /// A node could no longer be fenced.
     Unfenceable {
         /// Name of the node.
@@ -87,6 +91,7 @@ impl ChangeWarning {
             ChangeWarning::NonePromoted { .. } => "none-promoted",
             ChangeWarning::DeletesRunning { .. } => "deletes-running",
             ChangeWarning::Fences { .. } => "fences",
+            ChangeWarning::FailingStart(_) => "validation",
             ChangeWarning::FencingOff => "fencing-off",
             ChangeWarning::SplitBrain { .. } => "split-brain",
             ChangeWarning::Maintenance => "maintenance",
@@ -144,7 +149,7 @@ impl fmt::Display for ChangeWarning {
                 f,
                 "{rsc} would no longer fail over if {node} is lost: {why}"
             ),
-            ChangeWarning::Cycle(text) => f.write_str(text),
+            ChangeWarning::Cycle(text) | ChangeWarning::FailingStart(text) => f.write_str(text),
             ChangeWarning::Unfenceable { node, why } => {
                 write!(f, "{node} could not be fenced: {why}")
             }
@@ -166,6 +171,7 @@ pub(crate) fn new_warnings(
 ) -> Vec<ChangeWarning> {
     let mut found = placement_warnings(without, with, new);
     found.extend(unplaceable_additions(without, with, new));
+    found.extend(failing_starts(without, with));
     found.extend(fencing_warnings(without, with));
     let (old, now) = (
         &without.initial_outcome().facts,
@@ -309,6 +315,24 @@ fn unplaceable_additions(
             why: explain::why_not_running(&with.last, id),
         })
         .collect()
+}
+
+/// Returns a warning for each unchanged resource that goes to a node which has found a fault in it.
+fn failing_starts(without: &SimulationRun, with: &SimulationRun) -> Vec<ChangeWarning> {
+    let path = ["configuration", "resources"];
+    let is_unchanged = without.cib.descend(&path) == with.cib.descend(&path);
+    let faults = recorded_faults(with.initial_outcome().facts.status()).into_iter();
+    let faults = faults.filter(|(node, it)| {
+        let is_there = |run: &SimulationRun| active_nodes(&run.ends, &it.subject).contains(node);
+        is_unchanged && it.kind.prevents_start() && is_there(with) && !is_there(without)
+    });
+    let texts = faults.map(|(node, it)| {
+        format!(
+            "moves {} to {node}, where it cannot start: {}",
+            it.subject, it.cause
+        )
+    });
+    texts.map(ChangeWarning::FailingStart).collect()
 }
 
 /// Returns the fenced nodes, with reasons.
