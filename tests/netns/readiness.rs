@@ -74,6 +74,18 @@ fn mistakes_are_named(stage: &Stage<'_>) {
         expect(stage, &active, &line, 0, cause);
     }
 
+    for (setting, cause) in [
+        ("pcmk_reboot_action=of", "does not offer"),
+        (
+            "pcmk_host_map=host2:host3 pcmk_host_list=host3",
+            "the same plug",
+        ),
+    ] {
+        let line =
+            format!("crm configure show | sed 's/hook=/{setting} &/' | crm apply -f - --safe");
+        expect(stage, &active, &format!("! {line}"), 0, cause);
+    }
+
     // Only the active node has this interface.
     shell(
         stage.lab,

@@ -234,6 +234,36 @@ impl Device {
     }
 }
 
+/// Returns a mistake in the parameters that the fencer consumes, which no run of the agent would show.
+pub(super) fn find_mistake(
+    device: &Device,
+    features: &FenceAgentFeatures,
+    target: &str,
+) -> Option<String> {
+    let actions = ["reboot", "off", "on"];
+    let unknown = actions.into_iter().find_map(|action| {
+        let name = device.action_param(action, "action")?.to_ascii_lowercase();
+        let is_known = features.actions.is_empty()
+            || features.actions.contains(&name)
+            || actions.contains(&name.as_str());
+        (!is_known)
+            .then(|| format!("pcmk_{action}_action names {name:?}, which its agent does not offer"))
+    });
+    unknown.or_else(|| {
+        let mut others = device
+            .fixed_targets()
+            .into_iter()
+            .filter(|it| !it.eq_ignore_ascii_case(target));
+        let plug = device.alias(target);
+        // A node may be listed by its short and by its full name.
+        let short = |name: &str| name.split('.').next().map(str::to_ascii_lowercase);
+        let twin = others.find(|it| device.alias(it) == plug && short(it) != short(target))?;
+        Some(format!(
+            "pcmk_host_map gives {target} and {twin} the same plug, {plug}"
+        ))
+    })
+}
+
 /// Whether a parameter is passed to the agent rather than consumed by the fencer.
 fn is_agent_parameter(name: &str) -> bool {
     let is_reserved = matches!(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::agent::{self, FenceAgentEnv};
-use super::device::{HostCheck, parse_host_list};
+use super::device::{HostCheck, find_mistake, parse_host_list};
 use super::types::{AgentRun, Device, FenceAgentFeatures};
 
 /// Timeout of an action for which the device has none.
@@ -44,6 +44,7 @@ impl<'a, S: AsyncFn()> DeviceTester<'a, S> {
     /// Has the agent validate the parameters, which does not contact the device.
     pub async fn validate(&mut self, device: &Device, target: &str) -> DeviceTest {
         match self.features(device).await {
+            Ok(it) if let Some(why) = find_mistake(device, &it, target) => DeviceTest::Failed(why),
             Ok(it) if !it.actions.contains("validate-all") => DeviceTest::Passed,
             Ok(it) => verdict(self.run(device, &it, "validate-all", Some(target)).await),
             Err(why) => DeviceTest::Failed(why),
@@ -53,6 +54,9 @@ impl<'a, S: AsyncFn()> DeviceTester<'a, S> {
     /// Tests whether the device responds, and knows `target` as a node that is on.
     pub async fn test(&mut self, device: &Device, target: &str) -> DeviceTest {
         let features = match self.features(device).await {
+            Ok(it) if let Some(why) = find_mistake(device, &it, target) => {
+                return DeviceTest::Failed(why);
+            }
             Ok(features) => features,
             Err(why) => return DeviceTest::Failed(why),
         };
