@@ -62,6 +62,7 @@ fn mistakes_are_named(stage: &Stage<'_>) {
     for (address, cause) in [
         ("10.77.0.300", "cannot start"),
         (&own, "address of node host2"),
+        ("10.77.0.100", "also manages"),
         (
             "10.77.0.101; echo location l bad rule -inf: defined \\#uname",
             "would not start",

@@ -29,6 +29,10 @@ pub enum FaultKind {
     Prerequisite,
     /// A resource's agent rejects its configuration.
     Validation,
+    /// A resource would start, but not work as intended.
+    Misconfigured,
+    /// A resource's unit runs where the cluster has not started it.
+    StrayUnit,
     /// systemd starts a resource's unit at boot.
     EnabledUnit,
     /// A fence device does not list a node. That is harmless if another device does.

@@ -9,6 +9,7 @@ use systole_cluster::readiness::{
     DeviceTest, DeviceTester, Fault, FaultKind, FencingCoverage, recorded_faults,
 };
 use systole_core::language::secret::mask_values;
+use systole_host::health_check::HealthCheck;
 use tokio::sync::{Mutex, oneshot};
 
 use super::prerequisites;
@@ -53,6 +54,25 @@ pub(super) struct Inspection {
     pub(super) members: Vec<Member>,
     /// Whether a node is being fenced. Tests give way to that, because a device may allow one session.
     pub(super) is_fencing: Box<dyn Fn() -> bool + Send>,
+}
+
+/// Runs the new health checks of a running resource that the change does not restart.
+async fn try_health_checks(resource: &Candidate, old: &[Candidate]) -> Option<Fault> {
+    const TIMEOUT_MS: u64 = 10_000;
+    let old = old.iter().find(|it| {
+        it.id == resource.id && it.agent == resource.agent && it.params == resource.params
+    })?;
+    for text in resource
+        .health_checks
+        .iter()
+        .filter(|it| !old.health_checks.contains(it))
+    {
+        if let Err(why) = text.parse::<HealthCheck>().ok()?.run(TIMEOUT_MS).await {
+            let cause = format!("its new health check fails, so it would be restarted: {why}");
+            return Some(Fault::new(FaultKind::Misconfigured, &resource.id, &cause));
+        }
+    }
+    None
 }
 
 impl Inspection {
@@ -103,17 +123,36 @@ impl Inspection {
             false => Vec::new(),
         };
         let (mut resources, mut devices) = (resources_of(&self.cib), devices_of(&self.cib));
-        if let Scope::Change { configuration, .. } = &self.scope {
+        let mut mistakes = prerequisites::find_duplicates(&resources);
+        if let Scope::Change {
+            configuration,
+            contacts_devices,
+        } = &self.scope
+        {
             let mut root = self.cib.root().clone();
             *root.child_or_new("configuration") = configuration.clone();
             let cib = Cib::new(root);
             let old = std::mem::replace(&mut resources, resources_of(&cib));
+            let known =
+                std::mem::replace(&mut mistakes, prerequisites::find_duplicates(&resources));
+            mistakes.retain(|it| !known.contains(it));
             resources.retain(|it| !old.contains(it));
+            // A half-typed check must not run.
+            for it in resources
+                .iter()
+                .filter(|it| *contacts_devices && self.active.contains(&it.id))
+            {
+                mistakes.extend(try_health_checks(it, &old).await);
+            }
             let old = std::mem::replace(&mut devices, devices_of(&cib));
             devices.retain(|it| !old.contains(it));
         }
         baseline.retain(|id, _| self.active.contains(id));
         let mut faults = prerequisites::check(&self.agent_env, &resources, &self.members).await;
+        faults.retain(|it| {
+            it.kind != FaultKind::StrayUnit || (!is_change && self.is_stopped_here(&it.subject))
+        });
+        faults.extend(mistakes);
         resources.retain(|it| {
             let is_known = faults
                 .iter()
@@ -192,19 +231,29 @@ impl Inspection {
         faults
     }
 
+    fn history(&self, id: &str) -> Option<&Element> {
+        let mut states = self.cib.status()?.children();
+        let own = states.find(|it| it.get("uname") == Some(self.agent_env.node.as_str()))?;
+        own.descend(&["lrm", "lrm_resources"])?
+            .child_by_id("lrm_resource", id)
+    }
+
     /// Whether the resource is active here, with no failed or pending operation.
     fn is_healthy_here(&self, id: &str) -> bool {
-        let states = self.cib.status().into_iter().flat_map(Element::children);
-        let own = states.filter(|it| it.get("uname") == Some(self.agent_env.node.as_str()));
-        let mut histories = own.filter_map(|it| {
-            it.descend(&["lrm", "lrm_resources"])?
-                .child_by_id("lrm_resource", id)
-        });
+        let is_success = |op: &Element| matches!(op.get("rc-code"), Some("0" | "8"));
         self.active.contains(id)
-            && histories.any(|it| {
-                it.children()
-                    .all(|op| matches!(op.get("rc-code"), Some("0" | "8")))
-            })
+            && self
+                .history(id)
+                .is_some_and(|it| it.children().all(is_success))
+    }
+
+    /// Whether the cluster is sure that the resource does not run here.
+    fn is_stopped_here(&self, id: &str) -> bool {
+        let last = self
+            .history(id)
+            .and_then(|it| it.find_id(&format!("{id}_last_0")));
+        let result = last.and_then(|op| op.get("operation").zip(op.get("rc-code")));
+        !self.active.contains(id) && matches!(result, Some(("stop", "0") | ("monitor", "7")))
     }
 
     async fn offers_validation(&self, agent: &AgentName) -> bool {

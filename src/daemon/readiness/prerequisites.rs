@@ -1,5 +1,6 @@
 //! Checks, without running a program, that this node has what resources need.
 
+use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::net::IpAddr;
 use std::path::Path;
@@ -19,7 +20,31 @@ use crate::raft::Member;
 
 const SYSTEMD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns the faults of these resources.
+/// Returns a fault for each resource that has the address or the unit of another one.
+pub(super) fn find_duplicates(resources: &[Candidate]) -> Vec<Fault> {
+    let mut first = BTreeMap::new();
+    let faults = resources.iter().filter_map(|it| {
+        let key = match it.param("ip").filter(|_| it.is_address()) {
+            Some(ip) => (ip, it.param("nic")),
+            None if systemd::is_unit(&it.agent) => {
+                (it.agent.kind.trim_end_matches(".service"), None)
+            }
+            None => return None,
+        };
+        let cause = format!("{} also manages {}", first.insert(key, &it.id)?, key.0);
+        Some(Fault::new(FaultKind::Misconfigured, &it.id, &cause))
+    });
+    faults.collect()
+}
+
+/// Whether a package has instances of the unit, as Debian's `postgresql.service` has.
+fn has_template(unit: &str) -> bool {
+    Path::new("/lib/systemd/system")
+        .join(unit.replace(".service", "@.service"))
+        .exists()
+}
+
+/// Returns the faults of these resources. Every active unit is reported as a stray one.
 pub(super) async fn check(
     agent_env: &AgentEnvironment,
     resources: &[Candidate],
@@ -175,10 +200,7 @@ async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<
         let missing =
             missing.map(|program| format!("unit {name} runs {program}, which is not installed"));
         let obstacle = report.obstacle.or(missing).or_else(|| {
-            // Elsewhere, a unit that starts before this one may generate the file.
-            let mut files = report.files.iter().filter(|file| {
-                it.is_testable() && file.starts_with("/etc/") && !file.contains(['*', '?', '['])
-            });
+            let mut files = report.files.iter().filter(|_| it.is_testable());
             let cause = match files.find(|file| !Path::new(file).exists()) {
                 Some(file) => format!("{file} is missing"),
                 None => nss::ids(report.user.as_ref()?, None).err()?,
@@ -186,6 +208,22 @@ async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<
             Some(format!("unit {name}: {cause}"))
         });
         faults.extend(obstacle.map(|cause| Fault::new(FaultKind::Prerequisite, &it.id, &cause)));
+        if matches!(&report.programs[..], [only] if only.ends_with("bin/true"))
+            && has_template(name)
+        {
+            let cause = format!(
+                "unit {name} has no process to monitor: manage an instance of {}",
+                name.replace(".service", "@")
+            );
+            faults.push(Fault::new(FaultKind::Misconfigured, &it.id, &cause));
+        }
+        if report.is_active && !it.is_clone {
+            faults.push(Fault::new(
+                FaultKind::StrayUnit,
+                &it.id,
+                &format!("unit {name} is active"),
+            ));
+        }
         if report.is_enabled && !it.is_clone {
             let cause = format!("unit {name} is enabled (`systemctl disable {name}`)");
             faults.push(Fault::new(FaultKind::EnabledUnit, &it.id, &cause));

@@ -20,6 +20,7 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
     found.extend(check_leftover_constraints(input));
     found.extend(check_spelling(input));
     found.extend(check_monitors(input));
+    found.extend(check_stop_timeouts(input));
     found.extend(check_failures(input));
     found.extend(check_failover_history(input));
     found.extend(check_single_node_failures(input));
@@ -293,6 +294,29 @@ fn check_monitors(input: &DoctorInput<'_>) -> Vec<Finding> {
         });
     }
     found
+}
+
+/// Reports units that get less time to stop than systemd would give them, without anyone choosing so.
+fn check_stop_timeouts(input: &DoctorInput<'_>) -> Vec<Finding> {
+    const DEFAULT_MS: u64 = 20_000;
+    let facts = input.facts;
+    let units = facts.rscs.enumerate().filter(|(rsc, it)| {
+        facts.options.fencing_enabled
+            && &*it.agent.class == "systemd"
+            && !it.flags.removed
+            && it.instance.unwrap_or(0) == 0
+            && it.ops.iter().all(|op| op.name != Verb::Stop)
+            && facts.op_meta(*rsc, None, &Verb::Stop.into(), 0).timeout_ms == DEFAULT_MS
+    });
+    let findings = units.map(|(_, it)| &it.xml_id).map(|id| Finding {
+        severity: Severity::Note,
+        kind: "default-stop-timeout",
+        object: id.to_string(),
+        what: format!("{id} has only the default 20 s to stop"),
+        why: "If its unit needs longer, even a planned move gets the node fenced.",
+        command: format!("crm configure edit {id}      (add: op stop timeout=100s)"),
+    });
+    findings.collect()
 }
 
 /// Reports failures that have not been cleaned up.

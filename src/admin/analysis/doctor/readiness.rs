@@ -44,6 +44,18 @@ fn finding(fault: FaultSummary) -> Option<Finding> {
                 "repair that on {nodes}, or correct the resource: crm configure edit {subject}"
             ),
         ),
+        FaultKind::Misconfigured => (
+            Severity::Danger,
+            "misconfigured",
+            "The cluster misjudges whether the service runs.",
+            format!("crm configure edit {subject}"),
+        ),
+        FaultKind::StrayUnit => (
+            Severity::Danger,
+            "unit-stray",
+            "Two instances may damage shared data.",
+            format!("systemctl stop UNIT      (on {nodes})"),
+        ),
         FaultKind::EnabledUnit => (
             Severity::Warning,
             "unit-enabled",

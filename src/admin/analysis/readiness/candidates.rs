@@ -35,6 +35,8 @@ pub struct Candidate {
     pub params: Vec<(String, String)>,
     /// The meta attributes that agents validate, as parameters.
     pub meta: Vec<(String, String)>,
+    /// The health checks of its monitors for any role.
+    pub health_checks: Vec<String>,
     /// Whether it is meant to run on several nodes.
     pub is_clone: bool,
     /// What may be missing until a failover.
@@ -124,7 +126,18 @@ fn candidate(facts: &Facts, rsc: RscIdx, node: NodeIdx, dependency: Dependency) 
         .into_iter()
         .map(|(name, value)| (format!("CRM_meta_{name}"), value));
     let params = facts.params(rsc, Some(node));
+    let monitors = it
+        .element
+        .descendants()
+        .filter(|op| op.is("op") && !op.has("role"));
+    let checks = monitors
+        .flat_map(Element::descendants)
+        .filter(|it| it.get("name") == Some(systole_host::health_check::PARAMETER));
     Candidate {
+        health_checks: checks
+            .filter_map(|it| it.get("value"))
+            .map(str::to_owned)
+            .collect(),
         id: it.xml_id.to_string(),
         agent: AgentName::new(
             &it.agent.class,
@@ -160,7 +173,17 @@ fn as_last_node(cib: &Element, node: &str) -> Element {
         }
     }
     let configuration = cib.child_or_new("configuration");
-    configuration.child_or_new("nodes").retain_children(is_here);
+    // A constraint on an unknown node would be ignored, although this kind excludes all others.
+    let exclusive = configuration
+        .descendants()
+        .filter(|it| it.get("resource-discovery") == Some("exclusive"));
+    let named: BTreeSet<String> = exclusive
+        .filter_map(|it| it.get("node"))
+        .map(str::to_owned)
+        .collect();
+    configuration
+        .child_or_new("nodes")
+        .retain_children(|it| is_here(it) || it.get("uname").is_some_and(|it| named.contains(it)));
     for set in configuration.child_or_new("crm_config").children_mut() {
         set.retain_children(|it| it.get("name") != Some("placement-strategy"));
     }

@@ -57,6 +57,10 @@ pub fn summarize_faults(faults: &[NodeFault]) -> Vec<FaultSummary> {
                 FaultKind::Software | FaultKind::Prerequisite | FaultKind::Validation => {
                     format!("{what} cannot start on {on}: {cause}")
                 }
+                FaultKind::Misconfigured => format!("{what} is misconfigured: {cause}"),
+                FaultKind::StrayUnit => {
+                    format!("{what} runs on {on} outside the cluster's control: {cause}")
+                }
                 FaultKind::EnabledUnit => {
                     format!("{what} would run twice after a reboot of {on}: {cause}")
                 }

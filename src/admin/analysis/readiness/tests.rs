@@ -28,6 +28,7 @@ fn candidates_exclude_banned_and_stopped_resources_and_know_what_a_failover_brin
         "primitive files ocf:heartbeat:Filesystem\nprimitive db ocf:heartbeat:pgsql\ngroup g files db",
         "primitive off ocf:systole:Dummy meta target-role=Stopped",
         "primitive banned ocf:systole:Dummy\nlocation never banned -inf: b",
+        "primitive tape ocf:systole:Dummy\nlocation only tape resource-discovery=exclusive inf: c",
         "primitive rival ocf:systole:Dummy\ncolocation apart -inf: rival g",
     ]);
     let found = candidates(cib.root(), "b", &[].into(), &Input::at(NOW_S));

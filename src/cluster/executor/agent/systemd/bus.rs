@@ -45,6 +45,12 @@ pub(super) trait Unit {
     #[zbus(property(emits_changed_signal = "false"))]
     fn unit_file_state(&self) -> zbus::Result<String>;
     #[zbus(property(emits_changed_signal = "false"))]
+    fn requires(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn binds_to(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn wants(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
     fn condition_result(&self) -> zbus::Result<bool>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn job(&self) -> zbus::Result<(u32, OwnedObjectPath)>;
@@ -61,6 +67,10 @@ trait Service {
     fn exec_start(&self) -> zbus::Result<Vec<ExecCommand>>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn root_directory(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn exec_start_pre(&self) -> zbus::Result<Vec<ExecCommand>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn working_directory(&self) -> zbus::Result<String>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn root_image(&self) -> zbus::Result<String>;
     #[zbus(property(emits_changed_signal = "false"))]
@@ -90,20 +100,26 @@ impl UnitProxy<'_> {
         let service = self.service().await?;
         let is_on_host =
             service.root_directory().await?.is_empty() && service.root_image().await?.is_empty();
-        let commands = service.exec_start().await?.into_iter();
+        let commands = [service.exec_start_pre().await?, service.exec_start().await?]
+            .into_iter()
+            .flatten();
         Ok(commands
             .filter(|it| is_on_host && !it.2)
             .map(|it| it.0)
             .collect())
     }
 
-    /// Returns the account that must exist, and the environment files that are not optional.
+    /// Returns the account that must exist, and the files and directories that are not optional.
     pub(super) async fn start_environment(&self) -> zbus::Result<(Option<String>, Vec<String>)> {
         let service = self.service().await?;
         let user = service.user().await?;
         let is_account =
             !user.chars().all(|c| c.is_ascii_digit()) && !service.dynamic_user().await?;
         let files = service.environment_files().await?.into_iter();
+        let files = files.chain([(
+            service.working_directory().await?,
+            !service.root_directory().await?.is_empty(),
+        )]);
         Ok((
             is_account.then_some(user),
             files.filter(|it| !it.1).map(|it| it.0).collect(),

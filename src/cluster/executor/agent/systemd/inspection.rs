@@ -15,7 +15,9 @@ pub struct UnitReport {
     pub programs: Vec<String>,
     /// The account under which they run.
     pub user: Option<String>,
-    /// The environment files that a start must read.
+    /// Whether it is active.
+    pub is_active: bool,
+    /// The files and directories that a start needs, unless something may create them first.
     pub files: Vec<String>,
 }
 
@@ -47,18 +49,41 @@ pub async fn inspect_units(
 
 async fn inspect(manager: &ManagerProxy<'static>, name: &str) -> zbus::Result<UnitReport> {
     let unit = manager.unit(name).await?;
-    let obstacle = match unit.load_state().await?.as_str() {
+    let mut obstacle = match unit.load_state().await?.as_str() {
         "masked" => Some(format!(
             "unit {name} is masked: run `systemctl unmask {name}`"
         )),
         _ => load_error(&unit, name).await?.and_then(|it| it.reason),
     };
-    let (user, files) = unit.start_environment().await.unwrap_or_default();
+    let (user, mut files) = unit.start_environment().await.unwrap_or_default();
+    let required = [unit.requires().await, unit.binds_to().await]
+        .map(Result::unwrap_or_default)
+        .concat();
+    for other in required.iter().filter(|it| it.ends_with(".service")) {
+        let state = manager.unit(other).await?.load_state().await?;
+        if state != "loaded" {
+            obstacle.get_or_insert(format!("unit {name} requires {other}, which is {state}"));
+        }
+    }
+    let wanted = unit.wants().await.unwrap_or_default();
+    let may_create = |it: &String| {
+        it.ends_with(".service")
+            || (it.ends_with(".mount") && !["-.mount", "tmp.mount"].contains(&it.as_str()))
+    };
+    let has_helper = required.iter().chain(&wanted).any(may_create);
+    // systemd itself creates a unit's directories in /run and /var.
+    files.retain(|it| {
+        !has_helper
+            && it.starts_with('/')
+            && !it.contains(['*', '?', '['])
+            && !["/run/", "/var/"].iter().any(|dir| it.starts_with(dir))
+    });
     Ok(UnitReport {
         user,
         files,
         name: name.to_owned(),
         obstacle,
+        is_active: unit.active_state().await? == "active",
         is_enabled: unit.unit_file_state().await.is_ok_and(|it| it == "enabled"),
         programs: unit.start_programs().await.unwrap_or_default(),
     })
