@@ -137,7 +137,9 @@ fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>,
                 "{name} is unclean: it is reachable, but must be fenced to recover from a failure."
             ));
         }
-        if !facts.options.fencing_enabled {
+        if facts.options.maintenance_mode && planned.is_none() {
+            sentences.push("Nothing is fenced or recovered in maintenance mode: `crm maintenance off` ends it.".to_owned());
+        } else if !facts.options.fencing_enabled {
             sentences.push(
                 "Fencing is disabled (fencing-enabled=false), so an operator must confirm: run \
                  `crm node clearstate "

@@ -66,6 +66,33 @@ pub(super) fn describe(access: &mut dyn Access, node: &str) -> Option<Vec<String
     )
 }
 
+/// Names the failed stop for which this incarnation is fenced. A fenced coordinator takes its own
+/// plans with it, but not this record.
+fn find_failed_stop(cib: &Cib, node: &str) -> Option<String> {
+    let state = cib
+        .status()?
+        .children()
+        .find(|it| it.get("uname") == Some(node))?;
+    let mut entries = cib
+        .status()?
+        .child(crate::coordinator::containment::RECORD_TAG)?
+        .children_named("fenced");
+    let entry = entries.find(|it| {
+        it.get("node") == Some(node) && it.get("incarnation") == state.get("incarnation")
+    })?;
+    let resource = entry.get("resource")?;
+    let reason = state
+        .find_id(&format!("{resource}_last_failure_0"))
+        .and_then(|it| it.get("exit-reason"));
+    let reason = reason
+        .filter(|it| !it.is_empty())
+        .map(|it| format!(" ({it})"));
+    Some(format!(
+        "the stop of {resource} failed there{}",
+        reason.unwrap_or_default()
+    ))
+}
+
 /// Returns the reason that the transition which ordered the fencing had.
 fn find_cause(access: &mut dyn Access, node: &str, at_s: i64) -> Option<String> {
     let data = Paths::from_env().data;
@@ -77,10 +104,21 @@ fn find_cause(access: &mut dyn Access, node: &str, at_s: i64) -> Option<String> 
         .iter()
         .rev()
         .filter(|it| (at_s - CAUSE_WINDOW_S..=at_s + 2).contains(&(it.kept_ms / 1000)));
-    near.take(MAX_EVALUATED).find_map(|it| {
+    let reasons = near.take(MAX_EVALUATED).map(|it| {
         let cib = Cib::new(transition_archive::read(access, &data, it).ok()?.cib);
+        let failed_stop = find_failed_stop(&cib, node);
         let outcome = ExplainContext::from_cib(cib, None, false).outcome;
         let action = fencing::planned_fencing(&outcome, outcome.facts.node_by_name(node)?)?;
-        Some(fencing::describe_reasons(&outcome, action))
-    })
+        let is_online = outcome.facts.nodes[outcome.facts.node_by_name(node)?].online;
+        Some(
+            failed_stop
+                .filter(|_| !is_online)
+                .unwrap_or_else(|| fencing::describe_reasons(&outcome, action)),
+        )
+    });
+    // Later plans see only that the node has vanished, which is the fencing's own effect.
+    reasons
+        .skip_while(Option::is_none)
+        .map_while(|it| it)
+        .last()
 }

@@ -44,7 +44,11 @@ pub(super) async fn run_masked(
 ) -> (Outcome, RunOutput) {
     let without_output = |outcome| (outcome, RunOutput::default());
     if systemd::is_unit(&call.agent) {
-        return without_output(systemd::run(agent_env, &call, stop).await);
+        let outcome = systemd::run(agent_env, &call, stop).await;
+        if call.task != Verb::Start || outcome.rc != OcfExit::ERROR || agent_env.bus.is_some() {
+            return without_output(outcome);
+        }
+        return (outcome, read_journal(agent_env, &call).await);
     }
     if call.agent.is_connection() {
         return without_output(connection_outcome(&call.task));
@@ -104,6 +108,19 @@ pub(super) async fn run_masked(
         }
     }
     (outcome, RunOutput::new(output, secrets))
+}
+
+/// Returns the end of a unit's journal, where a service says why it failed.
+async fn read_journal(agent_env: &AgentEnvironment, call: &Invocation) -> RunOutput {
+    use crate::process::{self, ProcessExit, ProcessSpec};
+    let unit = format!("--unit={}", systemd::unit_name(&call.agent.kind));
+    let spec = ProcessSpec::new("/bin/journalctl").env("PATH", agent_env.path());
+    let mut spec = spec.arg(unit).arg("-qn10").arg("--output=cat");
+    // The recovery waits for this.
+    spec.timeout = Some(Duration::from_millis(500));
+    let mut output = process::run(spec, std::future::pending()).await;
+    output.how = ProcessExit::Exited(1);
+    RunOutput::new(output, Vec::new())
 }
 
 /// Returns the outcome of an operation on a remote node connection when the caller is the guard
