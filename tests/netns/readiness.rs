@@ -63,6 +63,7 @@ fn mistakes_are_named(stage: &Stage<'_>) {
         ("10.77.0.300", "cannot start"),
         (&own, "address of node host2"),
         ("10.77.0.100", "also manages"),
+        ("10.77.0.101 op stop timeout=20ms", "only 20 ms"),
         (
             "10.77.0.101; echo location l bad rule -inf: defined \\#uname",
             "would not start",
@@ -77,6 +78,7 @@ fn mistakes_are_named(stage: &Stage<'_>) {
 
     for (setting, cause) in [
         ("pcmk_reboot_action=of", "does not offer"),
+        ("pcmk_reboot_action=on", "without fencing"),
         (
             "pcmk_host_map=host2:host3 pcmk_host_list=host3",
             "the same plug",

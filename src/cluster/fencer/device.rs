@@ -243,6 +243,13 @@ pub(super) fn find_mistake(
     let actions = ["reboot", "off", "on"];
     let unknown = actions.into_iter().find_map(|action| {
         let name = device.action_param(action, "action")?.to_ascii_lowercase();
+        if action != "on"
+            && ["on", "status", "monitor", "list", "metadata"].contains(&name.as_str())
+        {
+            return Some(format!(
+                "pcmk_{action}_action names {name:?}, which succeeds without fencing the node"
+            ));
+        }
         let is_known = features.actions.is_empty()
             || features.actions.contains(&name)
             || actions.contains(&name.as_str());

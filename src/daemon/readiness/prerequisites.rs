@@ -11,7 +11,7 @@ use nix::net::if_::InterfaceFlags;
 use nix::sys::socket::SockaddrStorage;
 use systole_admin::analysis::doctor::inspection::{find_program, required_program};
 use systole_admin::analysis::readiness::Candidate;
-use systole_cluster::readiness::{Fault, FaultKind, inspect_units};
+use systole_cluster::readiness::{Fault, FaultKind, UnitReport, inspect_units};
 
 use crate::executor::agent::find::{self, AgentLookupError};
 use crate::executor::agent::{AgentEnvironment, systemd};
@@ -54,13 +54,20 @@ pub(super) async fn check(
         resources.iter().partition(|it| systemd::is_unit(&it.agent));
     let interfaces: Vec<_> = nix::ifaddrs::getifaddrs().into_iter().flatten().collect();
     let mut faults = check_units(agent_env, &units).await;
+    faults.extend(
+        resources
+            .iter()
+            .filter_map(|it| check_operations(it, members)),
+    );
     for it in others {
         let found = check_software(agent_env, it).or_else(|| {
             let secret = secrets::resolve(&agent_env.secrets, &it.id, &mut it.params.clone());
             let cause = secret.err().map(|e| e.to_string());
             Some((
                 FaultKind::Prerequisite,
-                cause.or_else(|| check_address(it, &interfaces, members))?,
+                cause
+                    .or_else(|| check_device(it))
+                    .or_else(|| check_address(it, &interfaces, members))?,
             ))
         });
         faults.extend(found.map(|(kind, cause)| Fault::new(kind, &it.id, &cause)));
@@ -174,6 +181,67 @@ fn is_in_subnet(ip: IpAddr, interface: &InterfaceAddress) -> Option<bool> {
     Some((wanted ^ bits(interface.address)?) & bits(interface.netmask)? == 0)
 }
 
+fn find_unmet_need(
+    agent_env: &AgentEnvironment,
+    resource: &Candidate,
+    unit: &UnitReport,
+) -> Option<String> {
+    let needs = &unit.needs;
+    let programs = needs.programs.iter().filter_map(|it| match Path::new(it) {
+        _ if is_missing(agent_env, resource, it) => Some(format!("{it} is not installed")),
+        file if file.is_absolute() && resource.is_testable() => why_not_executable(file),
+        _ => None,
+    });
+    let files = needs
+        .files
+        .iter()
+        .filter(|it| resource.is_testable() && !Path::new(it).exists());
+    let user = needs.user.iter().filter_map(|it| nss::ids(it, None).err());
+    let groups = needs
+        .groups
+        .iter()
+        .filter_map(|it| nss::ids("root", Some(it)).err());
+    programs
+        .chain(files.map(|it| format!("{it} is missing")))
+        .chain(user)
+        .chain(groups)
+        .next()
+}
+
+/// The agent validates a device only when it mounts it.
+fn check_device(resource: &Candidate) -> Option<String> {
+    let device = resource
+        .param("device")
+        .filter(|it| it.starts_with("/dev/"))?;
+    (resource.agent.kind == "Filesystem" && resource.is_testable() && !Path::new(device).exists())
+        .then(|| format!("there is no device {device}"))
+}
+
+/// Returns a mistake in the operations that shows only in a move.
+fn check_operations(resource: &Candidate, members: &[Member]) -> Option<Fault> {
+    let mut words = resource
+        .health_checks
+        .iter()
+        .filter_map(|it| it.split_once("://")?.1.split(['/', ':']).next());
+    let owner = words.find_map(|host| {
+        members.iter().find(|it| {
+            it.addresses
+                .iter()
+                .any(|it| !it.ip().is_loopback() && host.parse() == Ok(it.ip()))
+        })
+    });
+    let cause = match (owner, resource.stop_timeout_ms) {
+        (Some(node), _) if members.len() > 1 => {
+            format!("its health check always tests node {}", node.name)
+        }
+        (_, ms @ 1..1000) => {
+            format!("its stop timeout is only {ms} ms, so a stop may get its node fenced")
+        }
+        _ => return None,
+    };
+    Some(Fault::new(FaultKind::Misconfigured, &resource.id, &cause))
+}
+
 async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<Fault> {
     if units.is_empty() {
         return Vec::new();
@@ -193,22 +261,14 @@ async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<
     let mut faults = Vec::new();
     for (it, report) in units.iter().zip(reports) {
         let name = &report.name;
-        let missing = report
-            .programs
-            .iter()
-            .find(|program| is_missing(agent_env, it, program));
-        let missing =
-            missing.map(|program| format!("unit {name} runs {program}, which is not installed"));
-        let obstacle = report.obstacle.or(missing).or_else(|| {
-            let mut files = report.files.iter().filter(|_| it.is_testable());
-            let cause = match files.find(|file| !Path::new(file).exists()) {
-                Some(file) => format!("{file} is missing"),
-                None => nss::ids(report.user.as_ref()?, None).err()?,
-            };
-            Some(format!("unit {name}: {cause}"))
+        let obstacle = report.obstacle.clone().or_else(|| {
+            Some(format!(
+                "unit {name}: {}",
+                find_unmet_need(agent_env, it, &report)?
+            ))
         });
         faults.extend(obstacle.map(|cause| Fault::new(FaultKind::Prerequisite, &it.id, &cause)));
-        if matches!(&report.programs[..], [only] if only.ends_with("bin/true"))
+        if matches!(&report.needs.programs[..], [only] if only.ends_with("bin/true"))
             && has_template(name)
         {
             let cause = format!(

@@ -47,7 +47,7 @@ fn finding(fault: FaultSummary) -> Option<Finding> {
         FaultKind::Misconfigured => (
             Severity::Danger,
             "misconfigured",
-            "The cluster misjudges whether the service runs.",
+            "The cluster may take a healthy service for failed, or a dead one for running.",
             format!("crm configure edit {subject}"),
         ),
         FaultKind::StrayUnit => (

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     analysis::forecast::without_fencing,
     policy::{Input, NodeIdx, RscIdx, facts::Facts, schedule},
-    terms::{AgentName, FEATURE_SET},
+    terms::{AgentName, FEATURE_SET, Verb},
     xml::Element,
 };
 
@@ -37,6 +37,8 @@ pub struct Candidate {
     pub meta: Vec<(String, String)>,
     /// The health checks of its monitors for any role.
     pub health_checks: Vec<String>,
+    /// The timeout of its stop.
+    pub stop_timeout_ms: u64,
     /// Whether it is meant to run on several nodes.
     pub is_clone: bool,
     /// What may be missing until a failover.
@@ -151,6 +153,9 @@ fn candidate(facts: &Facts, rsc: RscIdx, node: NodeIdx, dependency: Dependency) 
         meta: meta
             .chain([("crm_feature_set".into(), FEATURE_SET.into())])
             .collect(),
+        stop_timeout_ms: facts
+            .op_meta(rsc, Some(node), &Verb::Stop.into(), 0)
+            .timeout_ms,
         is_clone: top.clone_facts().is_some(),
         dependency,
     }

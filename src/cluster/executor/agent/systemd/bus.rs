@@ -51,6 +51,10 @@ pub(super) trait Unit {
     #[zbus(property(emits_changed_signal = "false"))]
     fn wants(&self) -> zbus::Result<Vec<String>>;
     #[zbus(property(emits_changed_signal = "false"))]
+    fn asserts(&self) -> zbus::Result<Vec<Condition>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn conditions(&self) -> zbus::Result<Vec<Condition>>;
+    #[zbus(property(emits_changed_signal = "false"))]
     fn condition_result(&self) -> zbus::Result<bool>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn job(&self) -> zbus::Result<(u32, OwnedObjectPath)>;
@@ -72,6 +76,16 @@ trait Service {
     #[zbus(property(emits_changed_signal = "false"))]
     fn working_directory(&self) -> zbus::Result<String>;
     #[zbus(property(emits_changed_signal = "false"))]
+    fn bind_paths(&self) -> zbus::Result<Vec<(String, String, bool, u64)>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn bind_read_only_paths(&self) -> zbus::Result<Vec<(String, String, bool, u64)>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn supplementary_groups(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn read_write_paths(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn group(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
     fn root_image(&self) -> zbus::Result<String>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn user(&self) -> zbus::Result<String>;
@@ -81,8 +95,24 @@ trait Service {
     fn environment_files(&self) -> zbus::Result<Vec<(String, bool)>>;
 }
 
+/// A kind, whether one of several suffices, whether it is negated, its argument and its last result.
+type Condition = (String, bool, bool, String, i32);
+
 /// A program, its arguments, whether its failure is ignored, and details of its last run.
 type ExecCommand = (String, Vec<String>, bool, u64, u64, u64, u64, u32, i32, i32);
+
+/// What must exist before a service can start.
+#[derive(Debug, Clone, Default)]
+pub struct UnitNeeds {
+    /// The programs that a start runs.
+    pub programs: Vec<String>,
+    /// The account under which they run.
+    pub user: Option<String>,
+    /// Their groups.
+    pub groups: Vec<String>,
+    /// Files and directories.
+    pub files: Vec<String>,
+}
 
 impl UnitProxy<'_> {
     /// Whether a job for the unit is queued or running.
@@ -95,35 +125,47 @@ impl UnitProxy<'_> {
         self.service().await?.control_group().await
     }
 
-    /// Returns the programs of the host's file system without which a service cannot start.
-    pub(super) async fn start_programs(&self) -> zbus::Result<Vec<String>> {
+    /// Returns what a service needs from the host; nothing if it has its own view of the file system.
+    pub(super) async fn needs(&self) -> zbus::Result<UnitNeeds> {
         let service = self.service().await?;
-        let is_on_host =
-            service.root_directory().await?.is_empty() && service.root_image().await?.is_empty();
-        let commands = [service.exec_start_pre().await?, service.exec_start().await?]
+        let is_on_host = service.root_directory().await?.is_empty()
+            && service.root_image().await?.is_empty()
+            && service.bind_paths().await?.is_empty()
+            && service.bind_read_only_paths().await?.is_empty();
+        let mut needs = UnitNeeds::default();
+        if !is_on_host {
+            return Ok(needs);
+        }
+        let commands = [service.exec_start_pre().await?, service.exec_start().await?];
+        for (program, arguments, ..) in commands.into_iter().flatten().filter(|it| !it.2) {
+            let name = program.rsplit('/').next().unwrap_or_default();
+            let runs_script =
+                ["sh", "bash", "python3", "perl", "ruby", "node", "php"].contains(&name);
+            needs
+                .files
+                .extend(arguments.into_iter().nth(1).filter(|_| runs_script));
+            needs.programs.push(program);
+        }
+        let files = service.environment_files().await?.into_iter();
+        needs.files.extend(files.filter(|it| !it.1).map(|it| it.0));
+        needs.files.push(service.working_directory().await?);
+        needs.files.extend(service.read_write_paths().await?);
+        let conditions = [self.asserts().await?, self.conditions().await?]
             .into_iter()
             .flatten();
-        Ok(commands
-            .filter(|it| is_on_host && !it.2)
-            .map(|it| it.0)
-            .collect())
-    }
-
-    /// Returns the account that must exist, and the files and directories that are not optional.
-    pub(super) async fn start_environment(&self) -> zbus::Result<(Option<String>, Vec<String>)> {
-        let service = self.service().await?;
-        let user = service.user().await?;
-        let is_account =
-            !user.chars().all(|c| c.is_ascii_digit()) && !service.dynamic_user().await?;
-        let files = service.environment_files().await?.into_iter();
-        let files = files.chain([(
-            service.working_directory().await?,
-            !service.root_directory().await?.is_empty(),
-        )]);
-        Ok((
-            is_account.then_some(user),
-            files.filter(|it| !it.1).map(|it| it.0).collect(),
-        ))
+        needs.files.extend(
+            conditions
+                .filter(|it| it.0.ends_with("PathExists") && !it.1 && !it.2)
+                .map(|it| it.3),
+        );
+        if !service.dynamic_user().await? {
+            let is_name = |it: &String| !it.chars().all(|c| c.is_ascii_digit());
+            needs.user = Some(service.user().await?).filter(is_name);
+            needs.groups = service.supplementary_groups().await?;
+            needs.groups.push(service.group().await?);
+            needs.groups.retain(is_name);
+        }
+        Ok(needs)
     }
 
     async fn service(&self) -> zbus::Result<ServiceProxy<'_>> {

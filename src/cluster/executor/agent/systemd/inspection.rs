@@ -1,5 +1,6 @@
 //! Reads whether units could be started, and whether systemd starts them by itself.
 
+use super::bus::UnitNeeds;
 use super::{AgentEnvironment, ManagerProxy, load_error, unit_name};
 
 /// What systemd knows about a unit.
@@ -11,14 +12,10 @@ pub struct UnitReport {
     pub obstacle: Option<String>,
     /// Whether the unit starts at boot.
     pub is_enabled: bool,
-    /// The programs that a start must run.
-    pub programs: Vec<String>,
-    /// The account under which they run.
-    pub user: Option<String>,
     /// Whether it is active.
     pub is_active: bool,
-    /// The files and directories that a start needs, unless something may create them first.
-    pub files: Vec<String>,
+    /// What a start needs, except the files that something may create first.
+    pub needs: UnitNeeds,
 }
 
 /// Returns a report for each unit.
@@ -55,7 +52,7 @@ async fn inspect(manager: &ManagerProxy<'static>, name: &str) -> zbus::Result<Un
         )),
         _ => load_error(&unit, name).await?.and_then(|it| it.reason),
     };
-    let (user, mut files) = unit.start_environment().await.unwrap_or_default();
+    let mut needs = unit.needs().await.unwrap_or_default();
     let required = [unit.requires().await, unit.binds_to().await]
         .map(Result::unwrap_or_default)
         .concat();
@@ -70,21 +67,23 @@ async fn inspect(manager: &ManagerProxy<'static>, name: &str) -> zbus::Result<Un
         it.ends_with(".service")
             || (it.ends_with(".mount") && !["-.mount", "tmp.mount"].contains(&it.as_str()))
     };
-    let has_helper = required.iter().chain(&wanted).any(may_create);
+    let has_helper = required.iter().chain(&wanted).any(may_create)
+        || needs
+            .programs
+            .iter()
+            .any(|it| it.ends_with("/mkdir") || it.ends_with("/install"));
     // systemd itself creates a unit's directories in /run and /var.
-    files.retain(|it| {
+    needs.files.retain(|it| {
         !has_helper
             && it.starts_with('/')
-            && !it.contains(['*', '?', '['])
+            && !it.contains(['*', '?', '[', '$'])
             && !["/run/", "/var/"].iter().any(|dir| it.starts_with(dir))
     });
     Ok(UnitReport {
-        user,
-        files,
+        needs,
         name: name.to_owned(),
         obstacle,
         is_active: unit.active_state().await? == "active",
         is_enabled: unit.unit_file_state().await.is_ok_and(|it| it == "enabled"),
-        programs: unit.start_programs().await.unwrap_or_default(),
     })
 }
