@@ -339,6 +339,8 @@ fn bulk_action(stage: &Stage<'_>, anna: &Browser) {
     anna.press("#select-all");
     anna.press("button[formaction='/selection/stop']");
     anna.reads("#plan", &["Stop batch1", "Stop batch2"]);
+    let accept = "for (const box of document.querySelectorAll('[name=rail]')) box.checked = true";
+    anna.run(accept, vec![]);
     anna.leave_by("button.do");
     for (id, is_stopped) in [("batch1", true), ("batch2", true), ("web", false)] {
         assert_eq!(show(stage, id).contains("Stopped"), is_stopped, "{id}");
