@@ -12,6 +12,9 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("failed_stops::mistyped_agent_fences_nobody", || {
         on_stage_of(3, false, mistyped_agent_fences_nobody)
     }),
+    ("failed_stops::replaced_agent_is_not_forgotten", || {
+        on_stage_of(3, false, replaced_agent_is_not_forgotten)
+    }),
     ("failed_stops::broken_agent_fences_one_node", || {
         on_stage_of(3, false, broken_agent_fences_one_node)
     }),
@@ -86,6 +89,14 @@ fn mistyped_agent_fences_nobody(stage: &Stage<'_>) {
         stage.cluster.wait(agent, 30_000, is_done).unwrap();
         assert_eq!(count_in_logs(stage, "requesting fencing"), 0);
     }
+}
+
+fn replaced_agent_is_not_forgotten(stage: &Stage<'_>) {
+    let line = "crm -w resource unmanage vip; crm configure show vip | sed 's/:IPaddr2/:Dummy/' | crm -F configure load update -; \
+        crm cluster wait 20; crm -w resource refresh vip; crm -w resource manage vip";
+    stage.cluster.run("host1", &["sh", "-c", line]).unwrap();
+    let is_removed = || stage.lab.holders(stage.vip).is_empty();
+    stage.cluster.wait("the stop", 30_000, is_removed).unwrap();
 }
 
 fn broken_agent_fences_one_node(stage: &Stage<'_>) {

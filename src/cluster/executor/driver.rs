@@ -148,6 +148,7 @@ impl Handle {
         *self.inherited.lock().expect("lock is not poisoned") = Some(InheritedResources {
             running,
             operation_params,
+            ..InheritedResources::default()
         });
     }
 

@@ -85,6 +85,9 @@ impl CachedResourceHistory {
         }
         match (&command.op.task, is_running) {
             (Verb::Stop, true) => self.may_run = MayRun::No,
+            // Another agent cannot tell that the resource has stopped.
+            (Verb::Monitor, false)
+                if self.teardown().is_some_and(|it| it.agent != command.agent) => {}
             (Verb::Monitor, _) if outcome.rc.0 == 7 => self.may_run = MayRun::No,
             // A failed monitor or a notification leaves the state unchanged. In particular, a
             // notification can run after the stop.

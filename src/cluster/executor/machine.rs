@@ -483,7 +483,8 @@ impl Machine {
     /// reported a result yet is kept, whether it was requested before or after the history was
     /// deleted. Every command thus gets a result, and every agent run is recorded.
     fn clear_resource(&mut self, rsc: RscId, by: TransitionKey, effects: &mut Vec<Effect>) {
-        self.inherited.running.remove(&rsc);
+        self.inherited
+            .clean_up(&rsc, self.resources.get(&rsc).map(|it| &it.history));
         if let Some(resource) = self.resources.get_mut(&rsc) {
             resource.history = CachedResourceHistory::default();
             let reported = resource.recurring.values().filter(|r| r.has_reported());

@@ -4,6 +4,9 @@
 //! change that has not been applied. The first probe therefore uses the parameters with which the
 //! resource runs, and records their digests. It also finds an instance that the new parameters
 //! would not identify, such as the previous IP address.
+//!
+//! If the agent has changed and does not find the resource, the previous agent is asked too. That also
+//! holds after a cleanup.
 
 use super::*;
 use crate::executor::history::is_meta;
@@ -12,11 +15,16 @@ use crate::executor::history::is_meta;
 #[derive(Debug, Default)]
 pub(in crate::executor) struct InheritedResources {
     /// The agent and parameters of each resource that has had no operation since.
-    pub(in crate::executor) running: BTreeMap<RscId, (AgentName, Vec<(String, String)>)>,
+    pub(in crate::executor) running: BTreeMap<RscId, Definition>,
     /// The names of parameters that belong to single operations, and so differ between a start and
     /// a probe.
     pub(in crate::executor) operation_params: BTreeSet<String>,
+    /// Like `running`, for resources whose history was cleaned up.
+    pub(in crate::executor) cleaned: BTreeMap<RscId, Definition>,
 }
+
+/// An agent and its parameters.
+pub(super) type Definition = (AgentName, Vec<(String, String)>);
 
 impl InheritedResources {
     /// Returns the parameters for a probe, if they differ from the configured ones.
@@ -34,21 +42,57 @@ impl InheritedResources {
     pub(super) fn prepare(&mut self, op: &mut QueuedOp) {
         let command = &mut op.command;
         if command.changes_state() {
-            self.running.remove(&command.op.rsc);
-        } else if command.op.task == Verb::Monitor && !command.recurring() {
-            let params = self.probe_parameters(command);
-            op.configured_params = params.map(|it| std::mem::replace(&mut command.params, it));
+            self.take(&command.op.rsc);
+        } else if command.op.task == Verb::Monitor
+            && !command.recurring()
+            && let Some(params) = self.probe_parameters(command)
+        {
+            op.configured = Some((
+                command.agent.clone(),
+                std::mem::replace(&mut command.params, params),
+            ));
         }
     }
 
-    /// Call this when an operation has ended. Returns true if it must be repeated with the
-    /// configured parameters, which it then has.
+    fn take(&mut self, rsc: &RscId) -> Option<Definition> {
+        self.running.remove(rsc).or(self.cleaned.remove(rsc))
+    }
+
+    /// Call this before a resource's history is cleaned up.
+    pub(super) fn clean_up(&mut self, rsc: &RscId, history: Option<&CachedResourceHistory>) {
+        let running = history
+            .and_then(CachedResourceHistory::teardown)
+            .map(|it| (it.agent.clone(), it.params.clone()));
+        let running = running.or(self.take(rsc));
+        self.cleaned.extend(running.map(|it| (rsc.clone(), it)));
+    }
+
+    /// Call this when an operation has ended. Returns true if it must be repeated with
+    /// another definition, which it then has.
     pub(super) fn finish(&mut self, op: &mut QueuedOp, outcome: &Outcome) -> bool {
-        if op.command.op.task == Verb::Monitor && !op.command.recurring() {
-            self.running.remove(&op.command.op.rsc);
+        let command = &mut op.command;
+        if command.op.task != Verb::Monitor || command.recurring() {
+            return false;
         }
+        let previous = self
+            .take(&command.op.rsc)
+            .filter(|it| it.0 != command.agent);
         let is_stopped = outcome.rc == OcfExit::NOT_RUNNING;
-        let configured = op.configured_params.take().filter(|_| is_stopped);
-        configured.map(|it| op.command.params = it).is_some()
+        let next = match (op.configured.take(), previous) {
+            (Some(it), _)
+                if is_stopped || it.0 != command.agent && outcome.rc == OcfExit::NOT_INSTALLED =>
+            {
+                it
+            }
+            (None, Some((agent, mut params))) if !matches!(outcome.rc.effective().0, 0 | 8) => {
+                params.retain(|it| !is_meta(&it.0));
+                params.extend(command.params.iter().filter(|it| is_meta(&it.0)).cloned());
+                op.configured = Some((command.agent.clone(), command.params.clone()));
+                (agent, params)
+            }
+            _ => return false,
+        };
+        (command.agent, command.params) = next;
+        true
     }
 }

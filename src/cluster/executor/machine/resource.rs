@@ -31,8 +31,8 @@ pub(super) struct QueuedOp {
     pub(super) delay_elapsed: bool,
     /// Whether this is a repeat run of a recurring operation.
     pub(super) is_repeat: bool,
-    /// The command's parameters, while a probe runs with inherited ones.
-    pub(super) configured_params: Option<Vec<(String, String)>>,
+    /// The command's agent and parameters, while a probe runs with inherited ones.
+    pub(super) configured: Option<(crate::terms::AgentName, Vec<(String, String)>)>,
 }
 
 /// State of a queued operation's pending entry.
@@ -84,7 +84,7 @@ impl QueuedOp {
             not_before: None,
             delay_elapsed: false,
             is_repeat: false,
-            configured_params: None,
+            configured: None,
         }
     }
 

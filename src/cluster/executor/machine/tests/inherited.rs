@@ -9,6 +9,7 @@ fn restarted() -> Harness {
     harness.machine.inherited = InheritedResources {
         running: [("db".into(), (agent, params.into()))].into(),
         operation_params: ["depth".into()].into(),
+        ..InheritedResources::default()
     };
     harness
 }
@@ -37,4 +38,18 @@ fn parameters_of_an_operation_and_of_another_agent_are_not_inherited() {
     assert_eq!(effects, "run 1 db monitor port=1 depth=10");
     let effects = restarted().execute(0, "db_monitor_0", "agent=ocf:x:Y port=2");
     assert_eq!(effects, "run 1 db monitor port=2");
+}
+
+#[test]
+fn previous_agent_is_asked_if_the_new_one_finds_nothing() {
+    for (rc, is_asked) in [(7, true), (5, true), (0, false)] {
+        let mut harness = restarted();
+        harness.execute(0, "db_monitor_0", "agent=ocf:x:Y port=2");
+        assert_eq!(
+            harness
+                .finish_run(0, 1, rc)
+                .contains("run 2 db monitor port=1"),
+            is_asked
+        );
+    }
 }
