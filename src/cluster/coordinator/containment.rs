@@ -213,7 +213,7 @@ impl<'a> History<'a> {
         };
         match self.result("_last_0")? {
             ("monitor", "6") if was_active(cib, self) => noted,
-            ("monitor" | "start", "6") => Some(noted.unwrap_or_else(note)),
+            ("monitor" | "start", "6") | ("start", "2") => Some(noted.unwrap_or_else(note)),
             ("stop", rc) if rc != "0" => noted,
             _ => None,
         }

@@ -123,9 +123,9 @@ impl World {
 
 #[test]
 fn rejected_configuration_blocks_until_it_changes() {
-    for task in ["monitor", "start"] {
+    for (task, rc) in [("monitor", 6), ("start", 6), ("start", 2)] {
         let mut w = World::new(3, "");
-        w.result(1, "a", task, 6);
+        w.result(1, "a", task, rc);
         assert_eq!(w.result(1, "a", "stop", 1), "configuration h1");
         for (deleted, corrected) in [("b", 0), ("a", 1)] {
             let resources = w
