@@ -200,3 +200,27 @@ fn explicit_on_fail_is_obeyed() {
     w.result(1, "a", "monitor", 6);
     assert_eq!(w.result(1, "a", "stop", 6), "fence h1");
 }
+
+#[test]
+fn unit_without_a_stop_timeout_gets_the_time_that_systemd_gives_it() {
+    let timeout = |operations, marker| {
+        let text = World::new(3, operations).root.to_string();
+        let text = text
+            .replace(r#""ocf" provider="x""#, r#""systemd""#)
+            .replace("incarnation", marker);
+        let root = crate::xml::parse(text.as_bytes(), &crate::xml::Limits::STORED).unwrap();
+        let facts = facts::read(&root, &Input::at(0));
+        facts
+            .op_meta(facts.rsc_by_id("a").unwrap(), None, &Verb::Stop.into(), 0)
+            .timeout_ms
+    };
+    assert_eq!(timeout("", "incarnation"), 100_000);
+    assert_eq!(timeout("", "foreign"), 20_000);
+    assert_eq!(
+        timeout(
+            r#"<op id="o" name="stop" interval="0" timeout="5s"/>"#,
+            "incarnation"
+        ),
+        5000
+    );
+}
