@@ -1,6 +1,7 @@
 //! Runs this node's readiness checks, periodically and on request, and records their faults.
 
 mod agents;
+mod mistakes;
 mod prerequisites;
 
 use std::collections::BTreeSet;

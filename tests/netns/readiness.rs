@@ -65,6 +65,14 @@ fn mistakes_are_named(stage: &Stage<'_>) {
         ("10.77.0.100", "also manages"),
         ("10.77.0.101 op stop timeout=20ms", "only 20 ms"),
         (
+            &format!("10.77.0.101 op monitor interval=9s health-check=tcp://{own}:1"),
+            "always tests node host2",
+        ),
+        (
+            "10.77.0.101; echo primitive p ocf:systole:process command=/bin/sleep user=nobdy",
+            "nobdy",
+        ),
+        (
             "10.77.0.101; echo location l bad rule -inf: defined \\#uname",
             "would not start",
         ),

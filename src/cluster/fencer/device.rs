@@ -239,6 +239,7 @@ pub(super) fn find_mistake(
     device: &Device,
     features: &FenceAgentFeatures,
     target: &str,
+    nodes: &[String],
 ) -> Option<String> {
     let actions = ["reboot", "off", "on"];
     let unknown = actions.into_iter().find_map(|action| {
@@ -262,9 +263,9 @@ pub(super) fn find_mistake(
             .into_iter()
             .filter(|it| !it.eq_ignore_ascii_case(target));
         let plug = device.alias(target);
-        // A node may be listed by its short and by its full name.
-        let short = |name: &str| name.split('.').next().map(str::to_ascii_lowercase);
-        let twin = others.find(|it| device.alias(it) == plug && short(it) != short(target))?;
+        // A node may be listed under several names.
+        let is_node = |name: &str| nodes.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let twin = others.find(|it| device.alias(it) == plug && is_node(it))?;
         Some(format!(
             "pcmk_host_map gives {target} and {twin} the same plug, {plug}"
         ))

@@ -25,16 +25,18 @@ pub enum DeviceTest {
 /// Runs tests in sequence. An action that is the same for several targets runs once.
 pub struct DeviceTester<'a, S> {
     agent_env: &'a FenceAgentEnv,
+    nodes: Vec<String>,
     stop: S,
     features: BTreeMap<String, Result<FenceAgentFeatures, String>>,
     results: Vec<(AgentRun, agent::Result)>,
 }
 
 impl<'a, S: AsyncFn()> DeviceTester<'a, S> {
-    /// An agent is killed when `stop` completes.
-    pub fn new(agent_env: &'a FenceAgentEnv, stop: S) -> Self {
+    /// `nodes` are the names of the members. An agent is killed when `stop` completes.
+    pub fn new(agent_env: &'a FenceAgentEnv, nodes: Vec<String>, stop: S) -> Self {
         Self {
             agent_env,
+            nodes,
             stop,
             features: BTreeMap::new(),
             results: Vec::new(),
@@ -44,7 +46,9 @@ impl<'a, S: AsyncFn()> DeviceTester<'a, S> {
     /// Has the agent validate the parameters, which does not contact the device.
     pub async fn validate(&mut self, device: &Device, target: &str) -> DeviceTest {
         match self.features(device).await {
-            Ok(it) if let Some(why) = find_mistake(device, &it, target) => DeviceTest::Failed(why),
+            Ok(it) if let Some(why) = find_mistake(device, &it, target, &self.nodes) => {
+                DeviceTest::Failed(why)
+            }
             Ok(it) if !it.actions.contains("validate-all") => DeviceTest::Passed,
             Ok(it) => verdict(self.run(device, &it, "validate-all", Some(target)).await),
             Err(why) => DeviceTest::Failed(why),
@@ -54,7 +58,7 @@ impl<'a, S: AsyncFn()> DeviceTester<'a, S> {
     /// Tests whether the device responds, and knows `target` as a node that is on.
     pub async fn test(&mut self, device: &Device, target: &str) -> DeviceTest {
         let features = match self.features(device).await {
-            Ok(it) if let Some(why) = find_mistake(device, &it, target) => {
+            Ok(it) if let Some(why) = find_mistake(device, &it, target, &self.nodes) => {
                 return DeviceTest::Failed(why);
             }
             Ok(features) => features,

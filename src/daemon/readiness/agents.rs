@@ -123,7 +123,7 @@ impl Inspection {
             false => Vec::new(),
         };
         let (mut resources, mut devices) = (resources_of(&self.cib), devices_of(&self.cib));
-        let mut mistakes = prerequisites::find_duplicates(&resources);
+        let mut mistakes = super::mistakes::find_duplicates(&resources);
         if let Scope::Change {
             configuration,
             contacts_devices,
@@ -134,7 +134,7 @@ impl Inspection {
             let cib = Cib::new(root);
             let old = std::mem::replace(&mut resources, resources_of(&cib));
             let known =
-                std::mem::replace(&mut mistakes, prerequisites::find_duplicates(&resources));
+                std::mem::replace(&mut mistakes, super::mistakes::find_duplicates(&resources));
             mistakes.retain(|it| !known.contains(it));
             resources.retain(|it| !old.contains(it));
             // A half-typed check must not run.
@@ -204,7 +204,8 @@ impl Inspection {
             .iter_mut()
             .for_each(|it| it.discount(known.iter().map(|it| &it.1)));
         let fence_env = agent_env::fence_environment(&self.agent_env);
-        let mut tester = DeviceTester::new(&fence_env, &stop);
+        let nodes = self.members.iter().map(|it| it.name.to_string()).collect();
+        let mut tester = DeviceTester::new(&fence_env, nodes, &stop);
         for (device, target) in devices.iter().take_while(|_| !is_cancelled()) {
             let result = match self.scope {
                 Scope::Change {

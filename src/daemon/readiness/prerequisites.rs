@@ -1,6 +1,5 @@
 //! Checks, without running a program, that this node has what resources need.
 
-use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::net::IpAddr;
 use std::path::Path;
@@ -19,23 +18,6 @@ use crate::process::{nss, secrets};
 use crate::raft::Member;
 
 const SYSTEMD_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Returns a fault for each resource that has the address or the unit of another one.
-pub(super) fn find_duplicates(resources: &[Candidate]) -> Vec<Fault> {
-    let mut first = BTreeMap::new();
-    let faults = resources.iter().filter_map(|it| {
-        let key = match it.param("ip").filter(|_| it.is_address()) {
-            Some(ip) => (ip, it.param("nic")),
-            None if systemd::is_unit(&it.agent) => {
-                (it.agent.kind.trim_end_matches(".service"), None)
-            }
-            None => return None,
-        };
-        let cause = format!("{} also manages {}", first.insert(key, &it.id)?, key.0);
-        Some(Fault::new(FaultKind::Misconfigured, &it.id, &cause))
-    });
-    faults.collect()
-}
 
 /// Whether a package has instances of the unit, as Debian's `postgresql.service` has.
 fn has_template(unit: &str) -> bool {
@@ -57,7 +39,7 @@ pub(super) async fn check(
     faults.extend(
         resources
             .iter()
-            .filter_map(|it| check_operations(it, members)),
+            .filter_map(|it| super::mistakes::check_operations(it, members)),
     );
     for it in others {
         let found = check_software(agent_env, it).or_else(|| {
@@ -92,7 +74,7 @@ fn check_software(
 ) -> Option<(FaultKind, String)> {
     let agent = &resource.agent;
     let obstacle = match find::find(agent_env, agent) {
-        Ok(file) => why_not_executable(&file),
+        Ok(file) => why_not_executable(agent_env, resource, &file),
         Err(AgentLookupError::Missing(_)) => {
             return Some((
                 FaultKind::Software,
@@ -114,7 +96,11 @@ fn check_software(
         })
 }
 
-fn why_not_executable(file: &Path) -> Option<String> {
+fn why_not_executable(
+    agent_env: &AgentEnvironment,
+    resource: &Candidate,
+    file: &Path,
+) -> Option<String> {
     let name = file.to_string_lossy();
     if find_program(&name, ".").is_none() {
         return Some(format!("{name} is not executable"));
@@ -122,13 +108,18 @@ fn why_not_executable(file: &Path) -> Option<String> {
     let mut head = [0; 256];
     let length = std::fs::File::open(file).ok()?.read(&mut head).ok()?;
     let head = String::from_utf8_lossy(&head[..length]);
-    let interpreter = head
-        .strip_prefix("#!")?
-        .trim_start()
-        .split([' ', '\t', '\n'])
-        .next()?;
-    (!Path::new(interpreter).exists())
-        .then(|| format!("the interpreter of {name}, {interpreter:?}, is missing"))
+    let line = head.strip_prefix("#!")?.split('\n').next()?;
+    let mut words = line.split([' ', '\t']).filter(|it| !it.is_empty());
+    let (interpreter, is_missing) = match (words.next()?, words.next()) {
+        // A unit may have a `PATH` of its own.
+        ("/usr/bin/env", Some(it))
+            if !it.starts_with('-') && !systemd::is_unit(&resource.agent) =>
+        {
+            (it, is_missing(agent_env, resource, it))
+        }
+        (it, _) => (it, !Path::new(it).exists()),
+    };
+    is_missing.then(|| format!("the interpreter of {name}, {interpreter:?}, is missing"))
 }
 
 fn check_address(
@@ -189,7 +180,9 @@ fn find_unmet_need(
     let needs = &unit.needs;
     let programs = needs.programs.iter().filter_map(|it| match Path::new(it) {
         _ if is_missing(agent_env, resource, it) => Some(format!("{it} is not installed")),
-        file if file.is_absolute() && resource.is_testable() => why_not_executable(file),
+        file if file.is_absolute() && resource.is_testable() => {
+            why_not_executable(agent_env, resource, file)
+        }
         _ => None,
     });
     let files = needs
@@ -215,31 +208,6 @@ fn check_device(resource: &Candidate) -> Option<String> {
         .filter(|it| it.starts_with("/dev/"))?;
     (resource.agent.kind == "Filesystem" && resource.is_testable() && !Path::new(device).exists())
         .then(|| format!("there is no device {device}"))
-}
-
-/// Returns a mistake in the operations that shows only in a move.
-fn check_operations(resource: &Candidate, members: &[Member]) -> Option<Fault> {
-    let mut words = resource
-        .health_checks
-        .iter()
-        .filter_map(|it| it.split_once("://")?.1.split(['/', ':']).next());
-    let owner = words.find_map(|host| {
-        members.iter().find(|it| {
-            it.addresses
-                .iter()
-                .any(|it| !it.ip().is_loopback() && host.parse() == Ok(it.ip()))
-        })
-    });
-    let cause = match (owner, resource.stop_timeout_ms) {
-        (Some(node), _) if members.len() > 1 => {
-            format!("its health check always tests node {}", node.name)
-        }
-        (_, ms @ 1..1000) => {
-            format!("its stop timeout is only {ms} ms, so a stop may get its node fenced")
-        }
-        _ => return None,
-    };
-    Some(Fault::new(FaultKind::Misconfigured, &resource.id, &cause))
 }
 
 async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<Fault> {

@@ -1,0 +1,51 @@
+//! Finds mistakes in the configuration that no agent would report.
+
+use std::collections::BTreeMap;
+
+use systole_admin::analysis::readiness::Candidate;
+use systole_cluster::readiness::{Fault, FaultKind};
+
+use crate::executor::agent::systemd;
+use crate::raft::Member;
+
+/// Returns a fault for each resource that has the address or the unit of another one.
+pub(super) fn find_duplicates(resources: &[Candidate]) -> Vec<Fault> {
+    let mut first = BTreeMap::new();
+    let faults = resources.iter().filter_map(|it| {
+        let key = match it.param("ip").filter(|_| it.is_address()) {
+            Some(ip) => (ip, it.param("nic")),
+            None if systemd::is_unit(&it.agent) => {
+                (it.agent.kind.trim_end_matches(".service"), None)
+            }
+            None => return None,
+        };
+        let cause = format!("{} also manages {}", first.insert(key, &it.id)?, key.0);
+        Some(Fault::new(FaultKind::Misconfigured, &it.id, &cause))
+    });
+    faults.collect()
+}
+
+/// Returns a mistake in the operations that shows only in a move.
+pub(super) fn check_operations(resource: &Candidate, members: &[Member]) -> Option<Fault> {
+    let mut words = resource
+        .health_checks
+        .iter()
+        .filter_map(|it| it.split_once("://")?.1.split(['/', ':']).next());
+    let owner = words.find_map(|host| {
+        members.iter().find(|it| {
+            it.addresses
+                .iter()
+                .any(|it| !it.ip().is_loopback() && host.parse() == Ok(it.ip()))
+        })
+    });
+    let cause = match (owner, resource.stop_timeout_ms) {
+        (Some(node), _) if members.len() > 1 => {
+            format!("its health check always tests node {}", node.name)
+        }
+        (_, ms @ 1..1000) => {
+            format!("its stop timeout is only {ms} ms, so a stop may get its node fenced")
+        }
+        _ => return None,
+    };
+    Some(Fault::new(FaultKind::Misconfigured, &resource.id, &cause))
+}
