@@ -285,6 +285,15 @@ fn build_rule(
     };
     let kind = &*rsc.agent.kind;
     let is_address = matches!(kind, "IPaddr" | "IPaddr2");
+    // Routes affect only their own host, so they must not delay the addresses of their group.
+    let is_route = kind == "Routes"
+        && rsc.agent.provider.as_deref() == Some("systole")
+        && rsc.parent.is_some_and(|group| {
+            facts
+                .leaves(group)
+                .iter()
+                .any(|it| &*facts.rscs[*it].agent.kind == "IPaddr2")
+        });
     let awaits_fencing = facts.options.fencing_enabled && !requires("quorum");
     let containment = if protection.has_device || NEVER_CONTAINED_AGENTS.contains(&kind) {
         Containment::Never
@@ -317,7 +326,7 @@ fn build_rule(
         } else {
             0
         },
-        is_independent: is_address
+        is_independent: (is_address || is_route)
             && protection.short_lease_ms.is_some()
             && !awaits_fencing
             && !is_cloned(facts, index),

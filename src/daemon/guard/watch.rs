@@ -75,6 +75,11 @@ struct ShortLeased {
     ip: Option<IpAddr>,
 }
 
+/// Whether these are routes that share the short lease of their addresses. No other node relies on their removal.
+fn is_route(call: &StopCall, step: &StopStep) -> bool {
+    call.agent.kind == "Routes" && step.undertaking.short_lease_ms.is_some()
+}
+
 /// Gated addresses whose short lease has ended. The gate stays closed until they are gone, or
 /// until a renewal proves that no leader has released them.
 #[derive(Debug)]
@@ -264,7 +269,7 @@ impl GuardState {
         for (id, call) in similar.filter(|(id, _)| *id == rsc || id.base() == rsc.as_str()) {
             let step = self
                 .stop_step(id)
-                .filter(|step| self.is_lease_bound(id, Some(step)));
+                .filter(|step| self.is_lease_bound(id, Some(step)) && !is_route(call, step));
             let entry = step.and_then(|step| {
                 Some(ShortLeased {
                     lease_ms: step.undertaking.short_lease_ms?,
@@ -470,9 +475,12 @@ impl GuardState {
     /// because a start may be in progress.
     pub(crate) fn take_address_tasks(&mut self) -> Vec<StopTask> {
         self.removed_after = self.heard;
-        let short = self
-            .lease_bound_resources()
-            .filter_map(|(call, step)| Some((call, self.removal_deadline(step?.undertaking)?)));
+        let short = self.lease_bound_resources().filter_map(|(call, step)| {
+            Some((
+                call,
+                self.removal_deadline(step.filter(|it| !is_route(call, it))?.undertaking)?,
+            ))
+        });
         let task = |(call, at): (&StopCall, Mono)| StopTask {
             call: call.clone(),
             demote_ms: None,
@@ -495,10 +503,12 @@ impl GuardState {
                 .map(|it| it.demote_ms),
             stops: step.is_none_or(|it| it.undertaking.on_loss == LeaseExpiryAction::Stop),
             after: step.map(|it| self.predecessors(it)).unwrap_or_default(),
-            kill_at: step.map(|step| match self.lease_until {
-                Mono(0) => now.plus(step.undertaking.budget_ms),
-                _ => self.kill_deadline(step),
-            }),
+            kill_at: step
+                .filter(|it| !is_route(call, it))
+                .map(|step| match self.lease_until {
+                    Mono(0) => now.plus(step.undertaking.budget_ms),
+                    _ => self.kill_deadline(step),
+                }),
         };
         self.lease_bound_resources().map(task).collect()
     }
