@@ -60,12 +60,16 @@ enum Command {
         ssh host1 systole token | systole join --name host2 --address 192.0.2.12:5405 -")]
     Join(daemon::JoinArgs),
     /// Replace keepalived on one of two hosts that have neither a witness nor a fence device
-    #[command(after_help = "Examples:\n  systole pair --dry-run\n  \
+    #[command(
+        after_help = "Examples:\n  systole pair --vip 192.0.2.100/24     on each of two empty machines\n  systole pair --check\n  \
         systole init && systole pair          on each host, the backup first\n\n\
         Each host is a one-node cluster, and the two elect a master over VRRP. As with keepalived,\n\
         a network partition can give two masters, so resources that hold data are rejected.\n\
-        The command stops and disables keepalived. Run it again after editing the file.")]
+        The command stops and disables keepalived. Run it again after editing the file."
+    )]
     Pair(cli::cmd::pair::PairArgs),
+    /// Run this host's keepalived.conf, with keepalived's options and signals
+    Keepalived(systole_cli::cmd::pair::KeepalivedArgs),
     /// Run resources for a cluster on a machine that is not a member (a remote node)
     #[command(
         args_conflicts_with_subcommands = true,
@@ -307,6 +311,7 @@ fn dispatch() -> ExitCode {
         .map(|arg| arg.to_string_lossy().into_owned())
         .collect();
     let entry_points = [
+        systole_cli::cmd::pair::called_as,
         vip::called_as,
         run_virtual_server_agent,
         vrrp::called_as,
@@ -375,6 +380,7 @@ fn dispatch() -> ExitCode {
             ExitCode::from(5)
         }
         Command::Crm(_)
+        | Command::Keepalived(_)
         | Command::Simulate(_)
         | Command::Demo(_)
         | Command::Lab(LabCommand::Chaos(_) | LabCommand::Calm(_) | LabCommand::Outages(_)) => {

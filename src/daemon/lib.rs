@@ -32,6 +32,7 @@ mod join_check;
 mod log;
 mod notifications;
 mod outcome;
+mod pair;
 mod preflight;
 mod readiness;
 mod released;

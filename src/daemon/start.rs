@@ -107,6 +107,8 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
 /// Logs and ignores SIGHUP, which operators send to reload a configuration and terminals send when
 /// they close.
 async fn ignore_sighup() {
+    // keepalived's request for a dump would end the daemon.
+    let _ignored = signal(SignalKind::user_defined1());
     let Ok(mut hangups) = signal(SignalKind::hangup()) else {
         return;
     };
@@ -128,6 +130,10 @@ pub(super) fn die_with_parent() {
 
 async fn run_node(options: &Options) -> anyhow::Result<()> {
     let paths = Paths::from_dir_or_env(options.dir.as_deref());
+    // First, because a pair must serve even if this daemon cannot start.
+    if let Err(why) = systole_host::pair_control::start_once(&paths.data).await {
+        tracing::error!("{why}");
+    }
     let locked = super::identity_switch::lock_for_daemon(&paths);
     let _lock = locked.map_err(|(_, why)| anyhow::anyhow!(why))?;
     super::duplicate::check(&paths)?;
@@ -428,6 +434,10 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         "the replication of secrets",
         super::secrets::run_sync_loop(raft.clone(), secrets_from, me, secrets_dir),
     );
+    tokio::spawn(super::pair::retire_when_replaced(
+        raft.clone(),
+        paths.data.clone(),
+    ));
     if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {
         tokio::spawn(super::housekeeping::follow_clock_offset(file.into()));
     }
@@ -474,6 +484,10 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
             timeout: timing.leave,
         };
         outcome = shutdown.run().await;
+    }
+    // In maintenance mode, the pair process stays like any resource.
+    if executor.status().active.is_empty() {
+        systole_host::pair_control::stop(&paths.data).await;
     }
     executor.send(executor::Event::Leaving).await;
     let used = Duration::from_millis(Mono::now().since(stopping_since));

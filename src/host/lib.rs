@@ -17,9 +17,15 @@ pub mod net;
 
 pub mod vip;
 
+#[doc(hidden)]
+pub mod pair_control;
+
 pub mod vrrp;
 
 pub mod balance;
+
+#[doc(hidden)]
+pub mod pair;
 
 #[doc(hidden)]
 pub mod in_process;

@@ -14,6 +14,7 @@ pub mod nss;
 mod orphans;
 mod port_owner;
 mod priority;
+pub(crate) mod script;
 pub mod secrets;
 mod streams;
 mod usage;

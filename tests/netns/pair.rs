@@ -20,7 +20,9 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("pair::survives_either_host", survives_either_host),
     ("pair::follows_checks_and_links", follows_checks_and_links),
     ("pair::heals_a_partition", heals_a_partition),
-    ("pair::needs_its_daemon", needs_its_daemon),
+    ("pair::needs_no_daemon", needs_no_daemon),
+    ("pair::reloads_in_place", reloads_in_place),
+    ("pair::starts_from_nothing", starts_from_nothing),
     ("pair::refuses_data", refuses_data),
     ("pair::gains_a_witness", gains_a_witness),
     ("pair::is_offered_to_two_voters", is_offered_to_two_voters),
@@ -214,7 +216,7 @@ fn replaces_keepalived() {
     let edited = |edit: &str| format!("sed '{edit}' FILE > /run/edited; systole pair /run/edited");
     pair.fails(
         "host2",
-        &edited("s,/usr/bin/test,/missing,"),
+        &edited("s/advert_int 1/use_ipvlan/"),
         UNSAFE,
         "--force",
     );
@@ -255,6 +257,15 @@ fn restores_keepalived() {
     );
     let before = pair.succeeds("host1", "crm configure show");
     pair.fails("host1", "systole pair FILE", 1, "-vrrp was not started");
+    pair.succeeds("host1", "test ! -e /run/systemctl.log");
+    assert_eq!(pair.succeeds("host1", "crm configure show"), before);
+    // The process cannot listen there.
+    pair.succeeds(
+        "host1",
+        "crm -w node online host1 && mkdir -p /run/keepalived.systole/socket",
+    );
+    let before = pair.succeeds("host1", "crm configure show");
+    pair.fails("host1", "systole pair FILE", 1, "did not start");
     assert_eq!(pair.succeeds("host1", "crm configure show"), before);
     let calls = shell(&lab, "host1", "cat /run/systemctl.log");
     assert!(calls.ends_with("disable\nstop\nenable\nstart\n"), "{calls}");
@@ -370,33 +381,77 @@ fn heals_a_partition() {
     pair.await_notified("host2", "BACKUP");
 }
 
-/// A host whose checks no longer run must not stay master.
-fn needs_its_daemon() {
-    if !crate::has_programs(&["pgrep"]) {
-        return;
-    }
+fn needs_no_daemon() {
     let lab = lab_of(2, false);
     let pair = Pair::start(&lab);
-    let signal = |signal| pair.nodes.signal_daemon("host1", signal).unwrap();
-    pair.expect("the daemon hangs", "host2", GAP_MS, || signal(Signal::STOP));
-    pair.await_notified("host1", "BACKUP");
-    signal(Signal::KILL);
+    pair.expect_no_effect("the daemon is killed", || {
+        pair.nodes.signal_daemon("host1", Signal::KILL).unwrap();
+        // Longer than the run lease.
+        std::thread::sleep(Duration::from_secs(7));
+    });
+    for (line, master) in [
+        ("touch /run/sick", "host2"),
+        ("rm /run/sick", "host1"),
+        ("kill $(cat /run/keepalived.pid)", "host2"),
+    ] {
+        pair.expect(line, master, GAP_MS, || drop(shell(&lab, "host1", line)));
+    }
     pair.nodes.start_daemon("host1").unwrap();
+    pair.await_status("host1", "the pair process is not running");
+    pair.await_status("host2", "peer host1 is down");
+    pair.succeeds("host1", "systole pair");
     pair.await_master("host1");
+}
 
-    pair.expect(
-        "the daemon and its guard are killed",
-        "host2",
-        GAP_MS,
-        || {
-            signal(Signal::STOP);
-            shell(&lab, "host1", "kill -KILL $(pgrep -f '[s]ystole guard')");
-            signal(Signal::KILL);
-        },
+fn reloads_in_place() {
+    let lab = lab_of(2, false);
+    let pair = Pair::start(&lab);
+    let edit = |script: &str| format!("sed -i '{script}' FILE; systole keepalived --reload");
+    pair.await_status("host1", "peer host2 is backup");
+    pair.expect_no_effect("edits", || {
+        pair.fails("host1", &edit("s/0.100/0.1000/"), 1, "keepalived.conf:20:");
+        pair.fails("host1", "systole keepalived -t", 5, "0.1000");
+        pair.fails("host1", "systole pair", UNSAFE, "0.1000");
+        pair.await_status("host1", "the running configuration stays");
+        pair.succeeds(
+            "host1",
+            &edit(
+                "s/0.1000/0.100/; s/version 3/&\\nvirtual_ipaddress_excluded {\\n10.77.0.101\\n}/",
+            ),
+        );
+        pair.await_status("host2", "peer host1 has other addresses");
+        pair.wait("the resource", || {
+            pair.succeeds("host1", "crm configure show")
+                .contains("10.77.0.101")
+        });
+    });
+    for (line, master) in [
+        ("crm node standby", "host2"),
+        ("crm -w node online", "host1"),
+        (
+            "crm resource param reloads_in_place-vrrp set priority 10",
+            "host2",
+        ),
+        ("systole pair", "host1"),
+    ] {
+        pair.expect(line, master, GAP_MS, || drop(pair.succeeds("host1", line)));
+    }
+}
+
+fn starts_from_nothing() {
+    let lab = lab_of(2, false);
+    let pair = Pair::init(&lab, "");
+    pair.fails(
+        "host1",
+        "systole pair --vip 10.77.0.100 FILE",
+        UNSAFE,
+        "exists",
     );
-    pair.await_notified("host1", "FAULT");
-    pair.nodes.start_daemon("host1").unwrap();
+    for host in HOSTS {
+        pair.succeeds(host, "systole pair --vip 10.77.0.100 /run/new.conf");
+    }
     pair.await_master("host1");
+    pair.await_status("host1", "peer host2 is backup");
 }
 
 fn refuses_data() {

@@ -4,16 +4,21 @@
 //! before anything starts: on exit it runs `notify_stop` and removes its virtual servers, routes and
 //! interfaces, which would undo the work of its successor. The other host serves meanwhile.
 
+mod file;
 mod keepalived;
+mod process;
+mod template;
 
 use std::io::Write as _;
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use systole_host::pair_control::{self, PID_FILE, Request, SavedOptions, run_dir};
 
 use super::commit::report_findings;
-use super::import::{alerts_directory, hostname, import_failure, local_context, read_source};
+use super::import::{hostname, import_failure};
 use crate::{
     access,
     analysis::{
@@ -23,14 +28,15 @@ use crate::{
     cib::Cib,
     clock::Mono,
     failure::Failure,
-    import::{self, ImportContext, ImportFormat, ImportResult, PairSettings},
-    language::Document,
+    import::ImportResult,
     ops::{configuration::ConfigSession, facts::facts_of, wait},
     rpc::{ClusterStatus, Paths},
     shell::Shell,
     terms::CrmExit,
 };
 use keepalived::Keepalived;
+pub use process::{KeepalivedArgs, called_as};
+use template::Template;
 
 /// How long a daemon that has just been started may take to become ready.
 const DAEMON_TIMEOUT_MS: u64 = 15_000;
@@ -43,9 +49,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// `systole pair`.
 #[derive(Debug, Args)]
 pub struct PairArgs {
-    /// This host's keepalived configuration
-    #[arg(default_value = "/etc/keepalived/keepalived.conf")]
-    file: String,
+    /// This host's keepalived configuration. Without it, the file and options of the last run apply,
+    /// or else /etc/keepalived/keepalived.conf
+    file: Option<String>,
+    /// Create the node and the file, for this virtual address
+    #[arg(long, value_name = "ADDRESS[/PREFIX]", conflicts_with = "check")]
+    vip: Option<String>,
+    /// With --vip: the other host's address, for a network without multicast
+    #[arg(long, value_name = "ADDRESS", requires = "vip")]
+    peer: Option<std::net::IpAddr>,
+    /// With --vip: the virtual router id. Default: the last byte of the address
+    #[arg(long, value_name = "ID", requires = "vip", value_parser = clap::value_parser!(u8).range(1..))]
+    vrid: Option<u8>,
     /// The id that selects the file's @ID lines, as in keepalived -i. Default: the host name
     #[arg(short = 'i', long, value_name = "ID")]
     config_id: Option<String>,
@@ -59,15 +74,39 @@ pub struct PairArgs {
     /// Print the resulting configuration and change nothing
     #[arg(short = 'n', long)]
     dry_run: bool,
+    /// Change nothing, and fail if the file has a mistake or a line that would not work
+    #[arg(long)]
+    check: bool,
+    /// Only make the resources show what the pair process runs.
+    #[arg(long, hide = true)]
+    update_resources: bool,
+}
+
+impl PairArgs {
+    fn options(&self, saved: Option<&SavedOptions>) -> Result<SavedOptions, Failure> {
+        let last = saved.filter(|_| self.file.is_none());
+        let file = self
+            .file
+            .as_deref()
+            .or(last.map(|it| &*it.file))
+            .unwrap_or(file::DEFAULT_FILE);
+        Ok(SavedOptions {
+            file: if file == "-" {
+                file.into()
+            } else {
+                std::path::absolute(file)?.display().to_string()
+            },
+            config_id: self.config_id.clone().or_else(|| last?.config_id.clone()),
+            no_probe: self.no_probe || last.is_some_and(|it| it.no_probe),
+            accepted: saved.map(|it| it.accepted.clone()).unwrap_or_default(),
+        })
+    }
 }
 
 /// Runs `systole pair`.
 pub fn main(args: &PairArgs) -> ExitCode {
     let mut shell = Shell::new(access::connect_to_socket(Paths::from_env().socket));
-    let result = match args.dry_run {
-        true => preview(&mut shell, args),
-        false => run(&mut shell, args),
-    };
+    let result = run(&mut shell, args);
     let flushed = shell.out.flush().map_err(Failure::from);
     let exit = match result.and(flushed) {
         Ok(()) => CrmExit::OK,
@@ -76,55 +115,221 @@ pub fn main(args: &PairArgs) -> ExitCode {
     ExitCode::from(u8::try_from(exit.0).unwrap_or(1))
 }
 
-fn preview(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
-    let imported = import_file(args, &hostname(), None)?;
-    warn_of_problems(shell, &imported);
-    shell.print_line(&imported.text().map_err(import_failure)?)
+fn block_on<T>(future: impl Future<Output = T>) -> Result<T, Failure> {
+    Ok(tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(future))
+}
+
+/// Has the process with this run directory read its file again.
+fn reload(dir: &Path) -> Result<(), Failure> {
+    match block_on(pair_control::send(
+        dir,
+        &Request::Reload,
+        Duration::from_secs(60),
+    ))? {
+        Some(response) => response
+            .map(drop)
+            .map_err(|why| Failure::new(CrmExit::CONFIG, why)),
+        None => Err(
+            Failure::new(CrmExit::DISCONNECTED, "the pair process is not running")
+                .with_hint("as root, start it"),
+        ),
+    }
 }
 
 fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
-    let (cib, cluster) = await_daemon(shell)?;
-    let node = sole_node(&cluster)?;
-    let mut session = ConfigSession::new(cib);
-    let imported = import_file(args, &node, Some(&session.document))?;
-    let problems = warn_of_problems(shell, &imported);
-    if problems > 0 && !args.force {
-        let message = "nothing was changed, because the lines above would not work as they do \
-             with keepalived";
-        return Err(Failure::new(CrmExit::UNSAFE, message)
-            .with_hint("correct the file, or accept the differences with --force"));
+    let data = Paths::from_env().data;
+    let saved = SavedOptions::load(&data);
+    let mut options = args.options(saved.as_ref())?;
+    if args.update_resources {
+        return update_resources(shell, &options).map(drop);
     }
-    let superseded = imported.apply_to(&mut session.document);
-    let superseded = superseded.map_err(import_failure)?;
-    let (old, new) = (&session.base, &Cib::new(session.changed()));
-    let refusal = |exit, why: String| Failure::new(exit, format!("nothing was changed: {why}"));
-    pair::check_change(old, new, Membership::Single).map_err(|it| refusal(CrmExit::UNSAFE, it))?;
-    pair::check_speakers(&facts_of(new)).map_err(|it| refusal(CrmExit::CONFIG, it))?;
+    if let Some(vip) = &args.vip {
+        let template = Template::new(vip, args.peer, args.vrid)?;
+        if args.dry_run {
+            return shell.print_line(template.text.trim_end());
+        }
+        template.install(Path::new(&options.file))?;
+    }
+    let is_stream = options.file == "-"
+        || std::fs::metadata(&options.file).is_ok_and(|it| !it.is_file() && !it.is_dir());
+    if is_stream && !args.dry_run && !args.check {
+        // The process reads its file at each start.
+        let text = super::import::read_source(&options.file, None)?.text;
+        let copy = data.join(format!(
+            "pair-{}.conf",
+            crate::xml::digest::bytes(text.as_bytes())
+        ));
+        systole_host::files::replace(&copy, text.as_bytes())?;
+        options.file = copy.display().to_string();
+    }
+    let imported = file::read(&options, &hostname(), None)?;
+    if imported.pair.instances.is_empty() {
+        return Err(file::no_instance(&options));
+    }
+    file::problems(&imported).for_each(|it| shell.note(&it.to_string()));
+    if args.dry_run && !args.check {
+        return shell.print_line(&imported.text().map_err(import_failure)?);
+    }
+    if !args.force {
+        refuse_problems(&imported, &options, args.check || saved.is_some())?;
+    }
+    file::check(&imported)?;
+    if args.check {
+        return Ok(());
+    }
+    options.accepted = file::problems(&imported).map(file::key).collect();
+    let removed = match saved.is_some() {
+        true => apply_again(shell, &options, &data)?,
+        false => set_up(shell, &options, &data)?,
+    };
+    if !removed.is_empty() {
+        shell.print_line(&format!(
+            "removed resources that are no longer needed: {}",
+            removed.join(" ")
+        ))?;
+    }
+    if let Ok((_, Some(cluster))) = shell.access.whole() {
+        report_elections(shell)?;
+        shell.print_line(&format!(
+            "{} is in pair mode: {}",
+            sole_node(&cluster)?,
+            pair::DESCRIPTION
+        ))?;
+    }
+    Ok(())
+}
+
+/// A line that keepalived has always skipped does not prevent its replacement. In an edit, it is a typo.
+fn refuse_problems(
+    imported: &ImportResult,
+    options: &SavedOptions,
+    is_edit: bool,
+) -> Result<(), Failure> {
+    let mut new = file::problems(imported).filter(|it| !options.accepted.contains(&file::key(it)));
+    match new.find(|it| is_edit || !it.verdict.is_mistake()) {
+        None => Ok(()),
+        Some(note) => Err(Failure::new(
+            CrmExit::UNSAFE,
+            format!(
+                "nothing was changed, because {} would not work as it is written",
+                note.at
+            ),
+        )
+        .with_hint("correct the file, or accept the lines above with --force")),
+    }
+}
+
+/// The CIB before and after its resources follow the file.
+struct Change {
+    old: Cib,
+    new: Cib,
+    removed: Vec<String>,
+}
+
+fn plan(shell: &mut Shell, options: &SavedOptions) -> Result<Change, Failure> {
+    let (cib, cluster) = await_daemon(shell)?;
+    let mut session = ConfigSession::new(cib);
+    let imported = file::read(options, &sole_node(&cluster)?, Some(&session.document))?;
+    // The file may have been edited since the process read it.
+    file::check(&imported)?;
+    let removed = imported
+        .apply_to(&mut session.document)
+        .map_err(import_failure)?
+        .removed;
+    let (new, old) = (Cib::new(session.changed()), session.base);
+    pair::check_change(&old, &new, Membership::Single)
+        .map_err(|why| Failure::new(CrmExit::UNSAFE, format!("nothing was changed: {why}")))?;
     report_findings(
         shell,
         validate::validate_changes(old.root(), new.root()),
         false,
     )?;
+    Ok(Change { old, new, removed })
+}
 
+/// Returns the ids of the removed resources.
+fn update_resources(shell: &mut Shell, options: &SavedOptions) -> Result<Vec<String>, Failure> {
+    // The pair process updates them too.
+    let lock = std::fs::File::open(SavedOptions::path(&Paths::from_env().data))?;
+    lock.lock()?;
+    let Change { old, new, removed } = plan(shell, options)?;
+    if old.configuration() != new.configuration() {
+        shell.access.comment_on("systole pair");
+        shell.access.apply_patch(old.root(), new.root())?;
+    }
+    Ok(removed)
+}
+
+/// Applies an edit, with or without the daemon.
+fn apply_again(
+    shell: &mut Shell,
+    options: &SavedOptions,
+    data: &Path,
+) -> Result<Vec<String>, Failure> {
+    start(shell, options, data)?;
+    Ok(update_resources(shell, options).unwrap_or_else(|failure| {
+        shell.warn(&format!(
+            "the file is in effect, but `crm status` does not show that yet: {failure}"
+        ));
+        Vec::new()
+    }))
+}
+
+/// Makes this node one host of a pair. On a failure, restores the previous configuration.
+fn set_up(shell: &mut Shell, options: &SavedOptions, data: &Path) -> Result<Vec<String>, Failure> {
+    let Change { old, new, removed } = plan(shell, options)?;
+    std::fs::create_dir_all(run_dir(PID_FILE))?;
+    // Without its state file, the Routes resource of an earlier release leaves its routes to the process.
+    let files = |id: &String| {
+        (
+            Paths::from_env()
+                .agent_state()
+                .join(format!("systole-routes-{id}.state")),
+            run_dir(PID_FILE).join(id),
+        )
+    };
+    for (from, to) in removed.iter().map(files).filter(|it| it.0.exists()) {
+        std::fs::copy(&from, to)?;
+        std::fs::remove_file(from)?;
+    }
+    let result = activate(shell, &old, &new).and_then(|()| start(shell, options, data));
+    if result.is_err() {
+        let _ = std::fs::remove_file(SavedOptions::path(data));
+        roll_back(shell, &old);
+    }
+    result.map(|()| removed)
+}
+
+/// Reloads the pair process, or starts it in place of keepalived.
+fn start(shell: &mut Shell, options: &SavedOptions, data: &Path) -> Result<(), Failure> {
+    options.save(data).map_err(|error| {
+        Failure::new(
+            CrmExit::ERROR,
+            format!(
+                "failed to write {}: {error}",
+                SavedOptions::path(data).display()
+            ),
+        )
+    })?;
+    if pair_control::is_running(&run_dir(PID_FILE)) {
+        return reload(&run_dir(PID_FILE));
+    }
     let keepalived = Keepalived::find();
     keepalived.stop()?;
-    if let Err(failure) = activate(shell, old, new) {
-        if keepalived.was_running() {
-            roll_back(shell, old, &keepalived);
+    if let Err(why) = block_on(pair_control::start(data))? {
+        match keepalived.restart() {
+            Ok(()) if keepalived.was_running() => shell.note("keepalived was started again"),
+            Ok(()) => {}
+            Err(failure) => shell.warn(&failure.message),
         }
-        return Err(failure);
+        return Err(Failure::new(CrmExit::ERROR, why));
     }
-    if let Some(text) = keepalived.describe_stop() {
-        shell.print_line(text)?;
-    }
-    if !superseded.removed.is_empty() {
-        let names = superseded.removed.join(" ");
-        shell.print_line(&format!(
-            "removed, because the file no longer defines them: {names}"
-        ))?;
-    }
-    report_elections(shell)?;
-    shell.print_line(&format!("{node} is in pair mode: {}", pair::DESCRIPTION))
+    keepalived
+        .describe_stop()
+        .map_or(Ok(()), |text| shell.print_line(text))
 }
 
 /// Returns the CIB and the cluster status once the daemon accepts changes.
@@ -175,51 +380,7 @@ fn sole_node(cluster: &ClusterStatus) -> Result<String, Failure> {
     }
 }
 
-fn import_file(
-    args: &PairArgs,
-    node: &str,
-    existing: Option<&Document>,
-) -> Result<ImportResult, Failure> {
-    let mut source = read_source(&args.file, Some(ImportFormat::Keepalived))?;
-    let config_id = args.config_id.clone().unwrap_or_else(hostname);
-    source.node = Some(format!("{node}:{config_id}"));
-    let alerts = alerts_directory();
-    let context = ImportContext {
-        pair: Some(PairSettings {
-            probes: !args.no_probe,
-        }),
-        existing,
-        ..local_context(node, &alerts)
-    };
-    let imported = import::import(&[source], &context).map_err(import_failure)?;
-    let mut agents = imported.objects.iter().map(|it| it.element.get("type"));
-    if !agents.any(|agent| agent == Some("vrrp")) {
-        let message = format!("{} defines no vrrp_instance for this host", args.file);
-        return Err(Failure::new(CrmExit::DATA, message)
-            .with_hint("check the file name and --config-id; without VRRP, use `crm import`"));
-    }
-    Ok(imported)
-}
-
-/// Prints the lines that will not work as they do with keepalived, and returns their number.
-fn warn_of_problems(shell: &mut Shell, imported: &ImportResult) -> usize {
-    let mut problems = 0;
-    for note in &imported.notes {
-        let is_problem = note.verdict.is_problem();
-        if is_problem
-            || note
-                .verdict
-                .text()
-                .starts_with(crate::import::DISABLED_SCRIPT_NOTE)
-        {
-            shell.note(&note.to_string());
-        }
-        problems += usize::from(is_problem);
-    }
-    problems
-}
-
-/// Writes the configuration, and waits until all VRRP speakers run.
+/// Writes the configuration, and waits until the resources of all instances have started.
 fn activate(shell: &mut Shell, old: &Cib, new: &Cib) -> Result<(), Failure> {
     shell.access.comment_on("systole pair");
     shell.access.apply_patch(old.root(), new.root())?;
@@ -240,8 +401,8 @@ fn activate(shell: &mut Shell, old: &Cib, new: &Cib) -> Result<(), Failure> {
     })
 }
 
-/// Restores the previous configuration, and then keepalived.
-fn roll_back(shell: &mut Shell, old: &Cib, keepalived: &Keepalived) {
+/// Restores the previous configuration.
+fn roll_back(shell: &mut Shell, old: &Cib) {
     let restored = access::edit(&mut *shell.access, |root| {
         if let Some(configuration) = old.configuration() {
             *root.child_or_new("configuration") = configuration.clone();
@@ -254,10 +415,6 @@ fn roll_back(shell: &mut Shell, old: &Cib, keepalived: &Keepalived) {
         shell.warn(&format!(
             "failed to restore the previous configuration: {failure}; check `crm status`"
         ));
-    }
-    match keepalived.restart() {
-        Ok(()) => shell.note("keepalived was started again"),
-        Err(failure) => shell.warn(&failure.message),
     }
 }
 

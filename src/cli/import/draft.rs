@@ -30,6 +30,7 @@ pub(super) struct ImportBuilder {
     first: Option<SourceLocation>,
     /// The objects that an earlier import of keepalived files left in the configuration.
     pub(super) previous: PreviousImport,
+    pub(super) pair: systole_host::pair::config::Config,
     /// The primitives generated from keepalived files.
     generated: BTreeSet<String>,
 }
@@ -52,6 +53,8 @@ pub(crate) struct ImportResult {
     pub(crate) notes: Vec<Note>,
     /// Manual steps needed in addition to the configuration, in order.
     pub(crate) steps: Vec<String>,
+    /// The configuration of the pair process, if the import is for one.
+    pub(crate) pair: systole_host::pair::config::Config,
     locations: BTreeMap<String, SourceLocation>,
     first: Option<SourceLocation>,
     previous: PreviousImport,
@@ -145,20 +148,14 @@ impl ImportBuilder {
         Ok(())
     }
 
-    /// Adds a meta attribute to each primitive whose agent type is selected.
-    pub(super) fn add_meta_attribute(
+    /// Notes a line that the other software skips too.
+    pub(super) fn note_mistake(
         &mut self,
-        is_selected: impl Fn(&str) -> bool,
-        name: &str,
-        value: &str,
+        at: &SourceLocation,
+        what: impl Into<String>,
+        why: impl Into<String>,
     ) {
-        for element in self.objects.iter_mut().map(|object| &mut object.element) {
-            if element.is("primitive") && element.get("type").is_some_and(&is_selected) {
-                let pair = Element::new("nvpair").with("name", name);
-                let meta = element.child_or_new("meta_attributes");
-                meta.push(pair.with("value", value));
-            }
-        }
+        self.note(at, what, ConversionResult::Mistake(why.into()));
     }
 
     /// Notes that a file was read as Latin-1 because a line is not valid UTF-8.
@@ -265,6 +262,7 @@ impl ImportBuilder {
             objects: self.objects,
             notes: notes.into_iter().map(|(note, _)| note).collect(),
             steps: self.steps,
+            pair: self.pair,
             locations: self.locations,
             first: self.first,
             previous: self.previous,
@@ -279,6 +277,11 @@ fn is_bare_node(section: Section, element: &Element) -> bool {
 }
 
 impl ImportResult {
+    /// Returns the line that an object comes from.
+    pub(crate) fn location(&self, id: &str) -> Option<&SourceLocation> {
+        self.locations.get(id)
+    }
+
     /// Whether any resource was generated from keepalived files.
     pub(crate) fn has_keepalived_resources(&self) -> bool {
         !self.generated.is_empty()

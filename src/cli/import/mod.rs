@@ -17,7 +17,7 @@ mod quotes;
 mod reload;
 
 pub(crate) use draft::ImportResult;
-pub(crate) use keepalived::{DISABLED_SCRIPT_NOTE, PathPermissions};
+pub(crate) use keepalived::PathPermissions;
 pub(crate) use kind::ImportFormat;
 pub(crate) use note::{BlockSyntaxError, Note};
 
@@ -43,7 +43,11 @@ pub(crate) struct Source {
 
 /// Settings for an import that configures one host of a pair (`systole pair`).
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct PairSettings {
+pub(crate) struct PairSettings<'a> {
+    /// The path of the file.
+    pub(crate) file: &'a str,
+    /// Whether `systemctl stop keepalived` stops the pair process.
+    pub(crate) has_unit_name: bool,
     /// Whether a backup probes for the addresses before it takes them.
     pub(crate) probes: bool,
 }
@@ -59,7 +63,7 @@ pub(crate) struct ImportContext<'a> {
     /// Whether other hosts still run keepalived, so that VRRP is required.
     pub(crate) is_mixed: bool,
     /// Set if the result is for one host of a pair, which also uses VRRP.
-    pub(crate) pair: Option<PairSettings>,
+    pub(crate) pair: Option<PairSettings<'a>>,
     /// Resolves an include pattern to files.
     pub(crate) include: Include<'a>,
     /// Returns the first bytes of a program file on this host, or `None` if the program is not

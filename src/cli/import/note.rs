@@ -15,6 +15,8 @@ pub(crate) enum ConversionResult {
     NoEquivalent(String),
     /// The item was converted, but will not work as it did; the text says why.
     Warning(String),
+    /// The item is a mistake that the other software skips too; the text says what is wrong.
+    Mistake(String),
 }
 
 impl ConversionResult {
@@ -23,14 +25,22 @@ impl ConversionResult {
         match self {
             ConversionResult::Became(_) => "became",
             ConversionResult::NotNeeded(_) => "not needed",
-            ConversionResult::NoEquivalent(_) => "no equivalent",
+            ConversionResult::NoEquivalent(_) | ConversionResult::Mistake(_) => "no equivalent",
             ConversionResult::Warning(_) => "warning",
         }
     }
 
     /// Whether the item will not work as it did.
     pub(crate) fn is_problem(&self) -> bool {
-        matches!(self, Self::Warning(_) | Self::NoEquivalent(_))
+        matches!(
+            self,
+            Self::Warning(_) | Self::NoEquivalent(_) | Self::Mistake(_)
+        )
+    }
+
+    /// Whether the item never worked.
+    pub(crate) fn is_mistake(&self) -> bool {
+        matches!(self, Self::Mistake(_))
     }
 
     /// Returns the explanation.
@@ -39,6 +49,7 @@ impl ConversionResult {
             ConversionResult::Became(text)
             | ConversionResult::NotNeeded(text)
             | ConversionResult::NoEquivalent(text)
+            | ConversionResult::Mistake(text)
             | ConversionResult::Warning(text) => text,
         }
     }

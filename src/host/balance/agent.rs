@@ -41,6 +41,9 @@ pub(crate) async fn run_in_process(action: &str, env: &Env) -> Option<Result<Ocf
 }
 
 async fn perform(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
+    if let Some(result) = crate::pair_control::observe(action, env).await {
+        return result.map(|()| OcfExit::OK);
+    }
     let reply = execute_action(action, env).await?;
     match reply.reason {
         Some(reason) => Err(OcfError::new(reply.exit, reason)),

@@ -36,6 +36,16 @@ const PARAMETERS: &[Parameter] = &[
     .required()
     .reloadable(),
     parameter(
+        "pair_file",
+        "string",
+        None,
+        "File that configures it in a pair",
+        "Set by systole pair. The pair process then does the work, as this file says; the resource \
+         shows its state, and stopping the resource suspends it. Of the other parameters, only a \
+         change of drained has an effect, until the next reload.",
+    )
+    .reloadable(),
+    parameter(
         "drained",
         "string",
         None,

@@ -67,3 +67,10 @@ pub fn main(mode: &InvocationMode) -> u8 {
         },
     }
 }
+
+/// Checks a virtual server's parameters without looking at the host.
+pub(crate) fn check_parameters(params: &ocf::Env) -> Result<(), String> {
+    param::parse_params(params)
+        .map(drop)
+        .map_err(|it| it.reason)
+}

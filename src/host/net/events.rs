@@ -35,6 +35,18 @@ impl LinkEvents {
     /// # Errors
     /// Returns the kernel's error.
     pub(crate) fn open() -> io::Result<Self> {
+        Self::subscribe(0)
+    }
+
+    /// Also subscribes to the removal of routes, and to changes of rules.
+    pub(crate) fn open_with_routes() -> io::Result<Self> {
+        const IPV6_RULE: i32 = 1 << (libc::RTNLGRP_IPV6_RULE - 1);
+        Self::subscribe(
+            libc::RTMGRP_IPV4_ROUTE | libc::RTMGRP_IPV6_ROUTE | libc::RTMGRP_IPV4_RULE | IPV6_RULE,
+        )
+    }
+
+    fn subscribe(more_groups: i32) -> io::Result<Self> {
         const LOAD_U16: u16 = 0x28;
         const JUMP_IF_EQUAL: u16 = 0x15;
         const RETURN: u16 = 0x06;
@@ -46,11 +58,13 @@ impl LinkEvents {
         // of the node. BPF loads values in network byte order, hence `to_be`.
         SockRef::from(&fd).attach_filter(&[
             SockFilter::new(LOAD_U16, 0, 0, MESSAGE_TYPE_OFFSET),
+            SockFilter::new(JUMP_IF_EQUAL, 1, 0, libc::RTM_NEWROUTE.to_be().into()),
             SockFilter::new(JUMP_IF_EQUAL, 0, 1, libc::RTM_NEWADDR.to_be().into()),
             SockFilter::new(RETURN, 0, 0, 0),
             SockFilter::new(RETURN, 0, 0, u32::MAX),
         ])?;
-        let groups = libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV6_IFADDR;
+        let groups =
+            more_groups | libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV6_IFADDR;
         bind(fd.as_raw_fd(), &NetlinkAddr::new(0, groups.cast_unsigned()))?;
         Ok(Self(register_fd(fd)?))
     }

@@ -22,9 +22,14 @@ impl RouteNetlink {
             valid_s: Some(LIFETIME_S),
             ..new.clone()
         };
+        self.set_address(&new).await
+    }
+
+    /// Adds an address, or replaces its lifetimes.
+    pub(crate) async fn set_address(&self, new: &NewAddress) -> Result<(), LinkError> {
         let addresses = self.handle.address();
         let mut add = addresses.add(new.link, new.ip, new.prefix).replace();
-        fill_address_message(add.message_mut(), &new);
+        fill_address_message(add.message_mut(), new);
         let result = add.execute().await;
         result.map_err(|e| link_error(format!("set address {}/{}", new.ip, new.prefix), &e))
     }

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::terms::OcfExit;
 
+pub(crate) mod attributes;
 mod metadata;
 mod tool;
 
@@ -226,4 +227,39 @@ pub fn background_command(agent: &str, args: &[&str]) -> Command {
 pub fn detach_session() {
     // Fails only if this process is already a group leader.
     let _ = rustix::process::setsid();
+}
+
+/// Whether this node is leaving the cluster, according to its `shutdown` attribute.
+pub(crate) async fn is_node_shutting_down(env: &Env) -> bool {
+    let words = [
+        "--name",
+        "shutdown",
+        "--lifetime",
+        "reboot",
+        "--query",
+        "--quiet",
+    ];
+    let output = tokio::time::timeout(
+        std::time::Duration::from_secs(2),
+        run_tool(env, "crm_attribute", &words),
+    )
+    .await;
+    output
+        .ok()
+        .flatten()
+        .is_some_and(|it| !["", "0"].contains(&it.stdout.text().trim()))
+}
+
+/// Sends a notice to syslog. Without a syslog socket, or if it is full, the message is discarded.
+pub(crate) fn syslog(facility: u8, tag: &str, text: &str) {
+    let line = format!(
+        "<{}>{tag}[{}]: {text}",
+        facility << 3 | 5,
+        std::process::id()
+    );
+    if let Ok(socket) = std::os::unix::net::UnixDatagram::unbound()
+        && socket.set_nonblocking(true).is_ok()
+    {
+        let _ = socket.send_to(line.as_bytes(), "/dev/log");
+    }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
 use super::lease;
 use super::param::{self, VrrpParams};
-use super::{attribute, link, no_accept, speaker, vmac};
+use super::{attribute, link, no_accept, process, vmac};
 use crate::clock::Mono;
 use crate::net::NetworkSnapshot;
 use crate::net::link::RouteNetlink;
@@ -27,6 +27,9 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
         .build()
         .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
     runtime.block_on(async {
+        if let Some(result) = crate::pair_control::observe(action, env).await {
+            return result;
+        }
         match action {
             "start" => start(env).await.map(drop),
             "migrate_from" => migrate_from(env).await,
@@ -37,7 +40,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
             "speak" => {
                 let param = param::parse_params(env)?;
                 ocf::detach_session();
-                let result = speaker::run(env, param).await;
+                let result = process::run(env, param).await;
                 result.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
             }
             WATCH_ACTION => {
@@ -256,11 +259,8 @@ async fn remove_interface(env: &Env) {
     if let Ok(param) = param::parse_params(env)
         && param.vmac
         && let Ok(manager) = lease::AddressManager::connect()
-        && let Ok(snapshot) = manager.snapshot().await
-        && let Some(parent) = snapshot.find_link(&param.interface)
-        && let Some(macvlan) = vmac::find(&snapshot, parent.index, param.vrid, param.is_v4)
     {
-        vmac::remove(manager.handle(), macvlan.index).await;
+        vmac::remove(&manager, &param).await;
     }
 }
 
@@ -277,6 +277,9 @@ async fn reload(env: &Env) -> Result<(), OcfError> {
 
 /// Checks the speaker, and returns a description of its state.
 pub(crate) async fn monitor(env: &Env) -> Result<String, OcfError> {
+    if let Some(result) = crate::pair_control::observe("monitor", env).await {
+        return result.map(|()| String::new());
+    }
     match request_speaker(env, &SpeakerRequest::Status).await? {
         // A probe that finds nothing needs no exit reason.
         None if ocf::is_probe(env) => Err(OcfError::new(OcfExit::NOT_RUNNING, "")),

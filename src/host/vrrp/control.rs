@@ -56,6 +56,20 @@ pub(super) struct SpeakerResponse {
     /// State for the other members of the sync group.
     #[serde(default, rename = "stand")]
     pub(super) member_state: Option<SyncMemberState>,
+    #[serde(default)]
+    pub(super) counters: Counters,
+}
+
+/// What has happened since the speaker started.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Counters {
+    pub(crate) advert_rcvd: u64,
+    pub(crate) advert_sent: u64,
+    pub(crate) advert_dropped: u64,
+    pub(crate) become_master: u64,
+    pub(crate) release_master: u64,
+    pub(crate) pri_zero_rcvd: u64,
+    pub(crate) pri_zero_sent: u64,
 }
 
 /// Returns the path of the resource's control socket.
@@ -155,11 +169,16 @@ pub(super) async fn kill(env: &Env) -> io::Result<()> {
 /// A request and its response channel.
 pub(super) type PendingRequest = (SpeakerRequest, oneshot::Sender<SpeakerResponse>);
 
-/// Listens on the control socket until the returned receiver is dropped. Replaces a stale socket.
+/// Clients wait for their response, so a small queue suffices.
+pub(super) fn channel() -> (mpsc::Sender<PendingRequest>, mpsc::Receiver<PendingRequest>) {
+    mpsc::channel(16)
+}
+
+/// Listens on the control socket until the receiver is dropped. Replaces a stale socket.
 ///
 /// # Errors
 /// Fails if the socket cannot be created.
-pub(super) fn listen(env: &Env) -> io::Result<mpsc::Receiver<PendingRequest>> {
+pub(super) fn listen(env: &Env, sender: mpsc::Sender<PendingRequest>) -> io::Result<()> {
     let path = socket_path(env);
     let dir = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     fs::DirBuilder::new()
@@ -171,8 +190,6 @@ pub(super) fn listen(env: &Env) -> io::Result<mpsc::Receiver<PendingRequest>> {
         _ => {}
     }
     let listener = UnixListener::bind(&path)?;
-    // Clients wait for their response, so a small queue suffices.
-    let (sender, receiver) = mpsc::channel(16);
     tokio::spawn(async move {
         loop {
             tokio::select! {
@@ -185,7 +202,7 @@ pub(super) fn listen(env: &Env) -> io::Result<mpsc::Receiver<PendingRequest>> {
             }
         }
     });
-    Ok(receiver)
+    Ok(())
 }
 
 async fn serve(mut stream: UnixStream, speaker: mpsc::Sender<PendingRequest>) -> Option<()> {

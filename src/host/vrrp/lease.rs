@@ -1,16 +1,13 @@
-//! Leased addresses of a speaker. Each has a lifetime of two seconds and is renewed well before it
+//! Leased addresses of a speaker. Each has a lifetime of a few seconds and is renewed well before it
 //! expires. If the speaker hangs or is killed, the kernel removes the addresses.
 
 use rtnetlink::Handle;
 
 use super::param::VirtualAddress;
 pub(super) use crate::net::lease::MAX_EXPIRY_MS;
-use crate::net::lease::RENEW_MS;
-use crate::net::link::{LinkError, RouteNetlink, promotes_secondaries};
-use crate::net::{AddressInfo, NetworkChange, NetworkSnapshot, NewAddress, broadcast_of};
 
-/// Renewal interval.
-pub(super) const RENEW_INTERVAL_US: u64 = RENEW_MS * 1000;
+use crate::net::link::{LinkError, RouteNetlink, promotes_secondaries};
+use crate::net::{AddressInfo, NetworkChange, NetworkSnapshot, NewAddress};
 
 /// Netlink handle for managing a speaker's addresses.
 pub(super) struct AddressManager {
@@ -53,6 +50,7 @@ impl AddressManager {
         &self,
         link: u32,
         address: &VirtualAddress,
+        lifetime_s: u32,
     ) -> Result<(), String> {
         let (ip, prefix) = (address.ip, address.prefix);
         let new_address = NewAddress {
@@ -60,16 +58,16 @@ impl AddressManager {
             ip,
             prefix,
             label: address.label.clone(),
-            broadcast: broadcast_of(ip, prefix),
-            preferred_s: None,
-            valid_s: None,
+            broadcast: address.broadcast,
+            preferred_s: address.preferred_s,
+            valid_s: Some(lifetime_s),
             proto: None,
             // Skip duplicate address detection, which would cost a second. The election has already
             // chosen the owner of the address.
             nodad: true,
-            noprefixroute: false,
+            noprefixroute: address.noprefixroute,
         };
-        let result = self.netlink.lease_address(&new_address).await;
+        let result = self.netlink.set_address(&new_address).await;
         result.map_err(|e| e.to_string())
     }
 

@@ -12,9 +12,13 @@ pub(super) fn check_links<'a>(
     param: &VrrpParams,
     snapshot: &'a NetworkSnapshot,
 ) -> Result<&'a LinkInfo, String> {
-    let link = check_link(&param.interface, snapshot)?;
+    let untracked = snapshot
+        .find_link(&param.interface)
+        .filter(|_| !param.tracks_interface);
+    let link = untracked.map_or_else(|| check_link(&param.interface, snapshot), Ok)?;
     for address in param.all_addresses() {
         if let Some(dev) = &address.dev
+            && *dev != param.interface
             && (address.is_tracked || snapshot.find_link(dev).is_none())
         {
             check_link(dev, snapshot)?;

@@ -16,8 +16,7 @@ pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
     own: &["speak", crate::net::recovery::WATCH_ACTION],
 };
 
-/// Parameters that identify the virtual router come first; changing one restarts the speaker. The
-/// rest are reloaded without interruption.
+/// All are reloadable. A change of the interface, the VRID or the virtual MAC starts a new election.
 const PARAMETERS: &[Parameter] = &[
     parameter(
         "interface",
@@ -25,21 +24,21 @@ const PARAMETERS: &[Parameter] = &[
         None,
         "Network interface",
         "The interface that connects to the other VRRP routers and carries the addresses.",
-    ).required(),
+    ).required().reloadable(),
     parameter(
         "vrid",
         "integer",
         None,
         "Virtual router ID",
         "Virtual router ID, from 1 to 255. keepalived calls it virtual_router_id.",
-    ).required(),
+    ).required().reloadable(),
     parameter(
         "version",
         "integer",
         Some("2"),
         "VRRP version",
         "VRRP version: 2 or 3. Must be the same on all speakers. Defaults to 3 with IPv6.",
-    ),
+    ).reloadable(),
     parameter(
         "source",
         "string",
@@ -47,14 +46,14 @@ const PARAMETERS: &[Parameter] = &[
         "Source address",
         "Source address of adverts. Defaults to the first address of the interface, or its \
          link-local address with IPv6.",
-    ),
+    ).reloadable(),
     parameter(
         "group",
         "string",
         None,
         "Multicast group",
         "Multicast group for adverts. Defaults to 224.0.0.18, or ff02::12 with IPv6.",
-    ),
+    ).reloadable(),
     parameter(
         "peers",
         "string",
@@ -62,28 +61,28 @@ const PARAMETERS: &[Parameter] = &[
         "Unicast peers",
         "Comma-separated addresses of the other speakers. If unset, adverts go to the multicast \
          group.",
-    ),
+    ).reloadable(),
     parameter(
         "ttl",
         "integer",
         Some("255"),
         "Time to live of adverts",
         "TTL of outgoing adverts. Defaults to 64 for IPv6 unicast peers, as in keepalived.",
-    ),
+    ).reloadable(),
     parameter(
         "min_ttl",
         "integer",
         Some("255"),
         "Minimum accepted TTL",
         "Adverts with a lower TTL are dropped. Defaults to 0 with unicast peers.",
-    ),
+    ).reloadable(),
     parameter(
         "max_ttl",
         "integer",
         Some("255"),
         "Maximum accepted TTL",
         "Adverts with a higher TTL are dropped.",
-    ),
+    ).reloadable(),
     parameter(
         "vmac",
         "boolean",
@@ -92,7 +91,21 @@ const PARAMETERS: &[Parameter] = &[
         "Puts the addresses on a separate interface vrrp.VRID with the virtual router's MAC, so \
          that clients need not update their caches when the master changes. Sets arp_ignore, \
          arp_filter and arp_announce on the real interface.",
-    ),
+    ).reloadable(),
+    parameter(
+        "vmac_name",
+        "string",
+        None,
+        "Name of the virtual MAC interface",
+        "Replaces the name vrrp.VRID.",
+    ).reloadable(),
+    parameter(
+        "dont_track_primary",
+        "boolean",
+        Some("false"),
+        "Ignore the state of the interface",
+        "If true, a link failure of the speaker's own interface is no fault.",
+    ).reloadable(),
     parameter(
         "vmac_xmit_base",
         "boolean",
@@ -100,7 +113,7 @@ const PARAMETERS: &[Parameter] = &[
         "Send adverts from the real interface",
         "If true, adverts use the host's own MAC even with vmac, as unicast adverts always do. \
          Required if keepalived has vmac_xmit_base.",
-    ),
+    ).reloadable(),
     parameter(
         "addresses",
         "string",
@@ -191,6 +204,15 @@ const PARAMETERS: &[Parameter] = &[
         "Set by systole pair, whose cluster has no other node for the speaker. If true, a fault \
          does not fail the resource: the speaker keeps running, and rejoins the election when the \
          fault ends. A daemon that has not responded for 15 seconds also counts as a fault.",
+    ).reloadable(),
+    parameter(
+        "pair_file",
+        "string",
+        None,
+        "File that configures it in a pair",
+        "Set by systole pair. The pair process then does the work, as this file says; the resource \
+         shows its state, and stopping the resource suspends it. Of the other parameters, only a \
+         change of priority has an effect, until the next reload.",
     ).reloadable(),
     parameter(
         "fault",
@@ -391,7 +413,17 @@ mod tests {
                 assert_eq!(parsed, plain, "default of {name}");
             }
             // Any text is a valid interface, resource or user name, password or fault.
-            if !["interface", "auth_pass", "together", "notify_user", "fault"].contains(name) {
+            if ![
+                "interface",
+                "auth_pass",
+                "together",
+                "notify_user",
+                "fault",
+                "vmac_name",
+                "pair_file",
+            ]
+            .contains(name)
+            {
                 let error = param::parse_params(&env(Some((name, "nonsense")))).unwrap_err();
                 let prefix = format!("parameter {name}: 'nonsense' is ");
                 assert!(error.reason.starts_with(&prefix), "{}", error.reason);

@@ -1,34 +1,18 @@
-//! Runs keepalived-style notify scripts on the node where a state change happened. A dedicated
-//! thread runs them one at a time. This differs from keepalived, which runs them concurrently, so
-//! that they can finish out of order after rapid state changes.
+//! Reports a speaker's changes of state to keepalived-style notify scripts and a FIFO.
 // spec keepalived §7.1
 
-use std::ffi::OsString;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
-use std::time::Duration;
-
-use tokio::sync::mpsc;
 
 use crate::ocf::Env;
 use crate::process::fifo::write_line;
-use crate::process::nss::ids;
-use crate::process::{ProcessExit, ProcessSpec, run, signal_text, split_quoted};
-
-/// Timeout of a script, so that it cannot block the queue.
-const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Total time allowed for pending scripts after the speaker stops. The agent's stop action does not
-/// wait for these scripts.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
-const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
+use crate::process::script::{Script, ScriptQueue};
+use crate::process::split_quoted;
 
 /// Event to notify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum NotifyEvent {
+pub(crate) enum NotifyEvent {
     Master,
     Backup,
     Fault,
@@ -38,9 +22,22 @@ pub(super) enum NotifyEvent {
     Lower,
 }
 
+impl NotifyEvent {
+    /// Returns the word that scripts get.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Master => "MASTER",
+            Self::Backup => "BACKUP",
+            Self::Fault => "FAULT",
+            Self::Stop => "STOP",
+            Self::Lower => LOWER_PRIORITY_EVENT,
+        }
+    }
+}
+
 /// Notify scripts and their settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct NotifyConfig {
+pub(crate) struct NotifyConfig {
     master: Vec<String>,
     backup: Vec<String>,
     fault: Vec<String>,
@@ -58,7 +55,7 @@ impl NotifyConfig {
     ///
     /// # Errors
     /// Returns the invalid parameter and a hint.
-    pub(super) fn parse<'a>(
+    pub(crate) fn parse<'a>(
         text: impl Fn(&'static str) -> Option<&'a str>,
     ) -> Result<Self, (&'static str, String)> {
         let program = |name| {
@@ -114,14 +111,50 @@ impl NotifyConfig {
         *self != Self::default()
     }
 
+    /// Without a stop script, has the backup script undo what the master script did.
+    pub(crate) fn with_stop_fallback(mut self) -> Self {
+        if self.stop.is_empty() {
+            self.stop.clone_from(&self.backup);
+        }
+        self
+    }
+
+    /// Queues the scripts of an event, and writes it to the FIFO.
+    pub(crate) fn deliver(
+        &self,
+        event: NotifyEvent,
+        resource: &str,
+        priority: u8,
+        scripts: &ScriptQueue,
+        log: fn(&str),
+    ) {
+        let state = event.as_str();
+        // Adverts may arrive faster than scripts finish.
+        if event != NotifyEvent::Lower || scripts.is_empty() {
+            for words in self.command_lines(state, resource, priority) {
+                scripts.push(Script {
+                    words,
+                    user: self.user.clone(),
+                });
+            }
+        }
+        if let Some(fifo) = &self.fifo {
+            let (kind, name, priority) = self.script_arguments(resource, priority);
+            if let Err(error) = write_line(
+                Path::new(fifo),
+                &format!("{kind} \"{name}\" {state} {priority}"),
+            ) {
+                log(&format!("{fifo}: failed to write notification: {error}"));
+            }
+        }
+    }
+
     /// Returns the command lines to run for a state, in order.
     fn command_lines(&self, state: &str, resource: &str, priority: u8) -> Vec<Vec<String>> {
         let script = match state {
             "MASTER" => &self.master,
             "BACKUP" => &self.backup,
             "FAULT" => &self.fault,
-            // Without a stop script, the backup script must undo what the master script did.
-            "STOP" if self.stop.is_empty() => &self.backup,
             "STOP" => &self.stop,
             _ => &self.lower,
         };
@@ -148,80 +181,21 @@ impl NotifyConfig {
 
 const LOWER_PRIORITY_EVENT: &str = "MASTER_RX_LOWER_PRI";
 
-/// A queued notification.
-struct QueuedNotification {
-    notify: NotifyConfig,
-    event: NotifyEvent,
-    priority: u8,
-}
-
-/// Handle to the notification thread.
-pub(super) struct ScriptNotifier {
-    queue: mpsc::UnboundedSender<QueuedNotification>,
-    /// Whether a notification about a lower-priority advert is queued. At most one is queued at a
-    /// time, since adverts arrive faster than scripts finish.
-    lower: Arc<AtomicBool>,
-    thread: JoinHandle<()>,
-}
-
-impl ScriptNotifier {
-    /// Starts the thread. Script failures are passed to `log`.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be started.
-    pub(super) fn start(env: &Env, log: fn(&Env, &str)) -> io::Result<Self> {
-        let (queue, mut queue_rx) = mpsc::unbounded_channel::<QueuedNotification>();
-        let env = env.clone();
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        let lower = Arc::new(AtomicBool::new(false));
-        let lower_queued = Arc::clone(&lower);
-        let thread = std::thread::Builder::new().name("notify".into());
-        let thread = thread.spawn(move || {
-            // Scripts of the previous speaker may still be running.
-            let _lock = acquire_notify_lock(&env);
-            runtime.block_on(async {
-                while let Some(notification) = queue_rx.recv().await {
-                    if notification.event == NotifyEvent::Lower {
-                        lower_queued.store(false, Ordering::Relaxed);
-                    }
-                    run_notification(&env, notification, log).await;
-                }
-            });
-        })?;
-        Ok(Self {
-            queue,
-            lower,
-            thread,
-        })
-    }
-
-    /// Queues a notification after all earlier ones.
-    pub(super) fn enqueue(&self, notify: &NotifyConfig, event: NotifyEvent, priority: u8) {
-        let lower_queued = event == NotifyEvent::Lower && self.lower.load(Ordering::Relaxed);
-        if notify.is_configured() && !lower_queued {
-            if event == NotifyEvent::Lower {
-                self.lower.store(true, Ordering::Relaxed);
-            }
-            let notify = notify.clone();
-            let notification = QueuedNotification {
-                notify,
-                event,
-                priority,
-            };
-            // The thread runs as long as this process.
-            let _ = self.queue.send(notification);
-        }
-    }
-
-    /// Waits until all notifications are done or the timeout expires.
-    pub(super) async fn finish(self) {
-        let Self { queue, thread, .. } = self;
-        drop(queue);
-        let output = tokio::task::spawn_blocking(move || thread.join());
-        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, output).await;
-    }
+/// Starts a resource's queue of scripts, on a thread of its own.
+///
+/// # Errors
+/// Fails if the thread cannot be started.
+pub(super) fn start_queue(env: &Env, log: fn(&str)) -> io::Result<ScriptQueue> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let (env, context) = (env.clone(), runtime.enter());
+    let queue = ScriptQueue::new(log, async move { acquire_notify_lock(&env) });
+    drop(context);
+    std::thread::Builder::new()
+        .name("notify".into())
+        .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
+    Ok(queue)
 }
 
 /// Takes the resource's notify lock, waiting for the previous speaker's scripts to finish.
@@ -235,93 +209,6 @@ fn acquire_notify_lock(env: &Env) -> io::Result<std::fs::File> {
     let file = std::fs::File::create(&path)?;
     file.lock()?;
     Ok(file)
-}
-
-async fn run_notification(env: &Env, notification: QueuedNotification, log: fn(&Env, &str)) {
-    let QueuedNotification {
-        notify,
-        event,
-        priority,
-    } = notification;
-    let state = match event {
-        NotifyEvent::Master => "MASTER",
-        NotifyEvent::Backup => "BACKUP",
-        NotifyEvent::Fault => "FAULT",
-        NotifyEvent::Stop => "STOP",
-        NotifyEvent::Lower => LOWER_PRIORITY_EVENT,
-    };
-    let resource = super::control::resource_name(env);
-    for words in notify.command_lines(state, resource, priority) {
-        if let Err(reason) = run_script(&words, notify.user.as_deref()).await {
-            log(env, &format!("{}: {reason}", words.join(" ")));
-        }
-    }
-    if let Some(fifo) = &notify.fifo {
-        let (kind, name, priority) = notify.script_arguments(resource, priority);
-        let line = format!("{kind} \"{name}\" {state} {priority}");
-        if let Err(error) = write_line(Path::new(fifo), &line) {
-            log(
-                env,
-                &format!("{fifo}: failed to write notification: {error}"),
-            );
-        }
-    }
-}
-
-async fn run_script(words: &[String], user: Option<&str>) -> Result<(), String> {
-    let (program, arguments) = words.split_first().ok_or("empty command line")?;
-    let mut spec = ProcessSpec::new(program)
-        .env("PATH", PATH)
-        .env("LANG", "C")
-        .timeout(SCRIPT_TIMEOUT);
-    spec.args = arguments.iter().map(OsString::from).collect();
-    spec.output_limit = 1024;
-    if let Some(user) = user {
-        let (user, group) = user
-            .split_once(':')
-            .map_or((user, None), |it| (it.0, Some(it.1)));
-        spec.run_as = Some(ids(user, group.filter(|it| !it.is_empty()))?);
-    }
-    let output = run(spec, std::future::pending()).await;
-    match output.how {
-        ProcessExit::Exited(0) => Ok(()),
-        ProcessExit::Exited(status) => Err(format!(
-            "exit status {status}: {}",
-            output.stderr.text().trim()
-        )),
-        ProcessExit::Signaled(signal) => Err(signal_text(signal)),
-        ProcessExit::TimedOut | ProcessExit::Stopped => {
-            Err(format!("killed after {} s", SCRIPT_TIMEOUT.as_secs()))
-        }
-        ProcessExit::CannotExec(_, error) => Err(format!("failed to execute: {error}")),
-    }
-}
-
-/// Whether this node is leaving the cluster, according to its `shutdown` attribute.
-pub(super) async fn is_node_shutting_down(env: &Env) -> bool {
-    let path = env.get("PATH").map_or(PATH, String::as_str);
-    let mut candidates = path
-        .split(':')
-        .map(|dir| Path::new(dir).join("crm_attribute"));
-    let Some(tool) = candidates.find(|tool| tool.is_file()) else {
-        return false;
-    };
-    let mut spec = ProcessSpec::new(tool).timeout(Duration::from_secs(2));
-    let words = [
-        "--name",
-        "shutdown",
-        "--lifetime",
-        "reboot",
-        "--query",
-        "--quiet",
-    ];
-    spec.args = words.iter().map(OsString::from).collect();
-    for (name, value) in env {
-        spec = spec.env(name, value);
-    }
-    let output = run(spec, std::future::pending()).await;
-    let since = output.stdout.text();
-    output.how == ProcessExit::Exited(0) && !["", "0"].contains(&since.trim())
 }
 
 #[cfg(test)]
@@ -352,7 +239,7 @@ mod tests {
             "/bin/n|a b|master then /bin/any|x|INSTANCE|gw|MASTER|150"
         );
         assert_eq!(
-            commands_for(&all, "STOP"),
+            commands_for(&all.clone().with_stop_fallback(), "STOP"),
             "/bin/n|backup then /bin/any|x|INSTANCE|gw|STOP|150"
         );
         assert_eq!(
@@ -382,11 +269,17 @@ mod tests {
             _ => None,
         });
         let env = Env::from([("HA_RSCTMP".to_owned(), dir.path().display().to_string())]);
-        let notifier = ScriptNotifier::start(&env, |_, _| {}).unwrap();
+        let notifier = start_queue(&env, |_| {}).unwrap();
         for _ in 0..100 {
-            notifier.enqueue(notify.as_ref().unwrap(), NotifyEvent::Lower, 150);
+            notify
+                .as_ref()
+                .unwrap()
+                .deliver(NotifyEvent::Lower, "gw", 150, &notifier, |_| {});
         }
-        notifier.enqueue(notify.as_ref().unwrap(), NotifyEvent::Backup, 150);
+        notify
+            .as_ref()
+            .unwrap()
+            .deliver(NotifyEvent::Backup, "gw", 150, &notifier, |_| {});
         notifier.finish().await;
         let log = std::fs::read_to_string(log).unwrap();
         let log: Vec<&str> = log.lines().collect();

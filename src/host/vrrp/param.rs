@@ -24,6 +24,9 @@ pub(super) struct VirtualAddress {
     pub(super) label: Option<String>,
     /// Whether a link failure of `dev` is a fault.
     pub(super) is_tracked: bool,
+    pub(super) broadcast: Option<std::net::Ipv4Addr>,
+    pub(super) noprefixroute: bool,
+    pub(super) preferred_s: Option<u32>,
 }
 
 /// Announcement settings.
@@ -45,6 +48,9 @@ pub(super) struct VrrpParams {
     pub(super) is_v4: bool,
     /// Whether the addresses use the virtual router's MAC, on a separate interface.
     pub(super) vmac: bool,
+    pub(super) vmac_name: Option<String>,
+    /// Whether a link failure of `interface` is a fault.
+    pub(super) tracks_interface: bool,
     /// Whether adverts leave from the real interface despite `vmac`.
     pub(super) vmac_xmit_base: bool,
     pub(super) version: Version,
@@ -143,6 +149,8 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
         },
         is_v4,
         vmac: raw.boolean("vmac", false)?,
+        vmac_name: raw.text("vmac_name").map(str::to_owned),
+        tracks_interface: !raw.boolean("dont_track_primary", false)?,
         vmac_xmit_base: raw.boolean("vmac_xmit_base", false)?,
         version,
         addresses,
@@ -246,6 +254,20 @@ impl VrrpParams {
             source,
             startup_delay_us: u64::from(self.startup_delay_ms) * 1000,
         }
+    }
+
+    /// Whether both describe the same virtual router on the same interface.
+    pub(super) fn is_same_router(&self, other: &Self) -> bool {
+        let identity = |it: &Self| {
+            (
+                it.interface.clone(),
+                it.vrid,
+                it.is_v4,
+                it.vmac,
+                it.vmac_name.clone(),
+            )
+        };
+        identity(self) == identity(other)
     }
 
     /// Whether packets for the addresses are dropped. An owner always accepts them.
@@ -385,22 +407,36 @@ fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError
         dev: None,
         label: None,
         is_tracked: true,
+        broadcast: crate::net::broadcast_of(ip, prefix),
+        noprefixroute: false,
+        // Like keepalived, deprecate a /128 so that it is not chosen as a source address.
+        preferred_s: (prefix == 128).then_some(0),
     };
     while let Some(word) = words.next() {
         if word == "no_track" {
             address.is_tracked = false;
             continue;
         }
+        if word == "noprefixroute" {
+            address.noprefixroute = true;
+            continue;
+        }
         let value = words.next().map(str::to_owned);
         match (word, value) {
             ("dev", Some(name)) => address.dev = Some(name),
+            ("brd", Some(it)) if it == "-" || it.parse::<std::net::Ipv4Addr>().is_ok() => {
+                address.broadcast = it.parse().ok()
+            }
+            ("preferred_lft", Some(it)) if it == "forever" || it.parse::<u32>().is_ok() => {
+                address.preferred_s = it.parse().ok()
+            }
             ("label", Some(name)) => address.label = Some(name),
             _ => {
                 return Err(param_error(
                     parameter,
                     format!(
                         "unexpected '{word}' in '{text}'; an address may be followed by `dev \
-                         NAME`, `label NAME` and `no_track`, and addresses are separated by commas"
+                         NAME`, `label NAME`, `brd ADDRESS`, `preferred_lft SECONDS`, `noprefixroute` and `no_track`, and addresses are separated by commas"
                     ),
                 ));
             }
@@ -505,7 +541,7 @@ mod tests {
             ),
             (
                 "interface=a; vrid=1; addresses=1.2.3.4 5.6.7.8",
-                "addresses: unexpected '5.6.7.8' in '1.2.3.4 5.6.7.8'; an address may be followed by `dev NAME`, `label NAME` and `no_track`, and addresses are separated by commas",
+                "addresses: unexpected '5.6.7.8' in '1.2.3.4 5.6.7.8'; an address may be followed by `dev NAME`, `label NAME`, `brd ADDRESS`, `preferred_lft SECONDS`, `noprefixroute` and `no_track`, and addresses are separated by commas",
             ),
             (
                 "interface=a; vrid=1; version=3; auth_pass=x",

@@ -1,6 +1,7 @@
 //! Probes for an address without claiming it, with an ARP probe (RFC 5227) or a neighbour
 //! solicitation. A host that answers holds the address, whether or not it sends adverts.
 
+use std::cell::Cell;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6};
 use std::os::fd::{AsFd, IntoRawFd, OwnedFd};
@@ -47,6 +48,9 @@ pub(super) struct AddressProbe {
     arp: AsyncFd<OwnedFd>,
     /// `None` if the interface has no IPv6.
     icmp: Option<AsyncFd<Socket>>,
+    /// The last master's own address and, once it has answered, its MAC. If set, other hosts' claims
+    /// do not count: a real server may answer for the address too.
+    master: Cell<Option<(IpAddr, Option<Mac>)>>,
 }
 
 impl AddressProbe {
@@ -63,16 +67,22 @@ impl AddressProbe {
             mac,
             index: link.index,
             ips,
+            master: Cell::default(),
             arp: register_fd(arp_socket(link)?)?,
             icmp: icmp_socket(link).and_then(register_fd).ok(),
         })
     }
 
-    /// Sends a probe for each address, after discarding replies to earlier probes.
-    pub(super) fn send_probes(&self) {
+    /// Sends a probe for each address, after discarding replies to earlier probes. `master` is
+    /// the last master's address and the interface that leads to it.
+    pub(super) fn send_probes(&self, master: Option<(u32, IpAddr)>) {
+        let master = master.filter(|it| it.0 == self.index).map(|it| it.1);
+        if master != self.master.get().map(|it| it.0) {
+            self.master.set(master.map(|ip| (ip, None)));
+        }
         while self.read_arp().is_ok() {}
         while self.icmp.as_ref().is_some_and(|s| read_icmp(s).is_ok()) {}
-        for &ip in &self.ips {
+        for &ip in master.iter().chain(&self.ips) {
             // A send error is treated as a lost probe, which is repeated.
             match (ip, &self.icmp) {
                 (IpAddr::V4(ip), _) => {
@@ -111,11 +121,20 @@ impl AddressProbe {
             };
             if let Some((mac, ip)) = found
                 && mac != self.mac
-                && self.ips.contains(&ip)
+                && self.is_claim(mac, ip)
             {
                 return Ok(mac);
             }
         }
+    }
+
+    fn is_claim(&self, mac: Mac, ip: IpAddr) -> bool {
+        if self.master.get().is_some_and(|it| it.0 == ip) {
+            self.master.set(Some((ip, Some(mac))));
+        }
+        let is_virtual = mac.starts_with(&[0, 0, 0x5e, 0]);
+        self.ips.contains(&ip)
+            && (is_virtual || self.master.get().is_none_or(|it| it.1 == Some(mac)))
     }
 
     fn read_arp(&self) -> io::Result<Option<(Mac, IpAddr)>> {

@@ -1,19 +1,19 @@
-//! The VRRP speaker: a separate process that outlives `start` and daemon restarts. One loop feeds
-//! events to the election state machine and applies its effects.
+//! The VRRP speaker. One loop feeds events to the election state machine and applies its effects.
+
+mod interface;
 
 use std::io;
-use std::os::unix::net::UnixDatagram;
+use std::net::IpAddr;
 
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::announce::AnnounceSchedule;
-use super::control::{self, SpeakerRequest, SpeakerResponse};
+use super::control::{self, Counters, PendingRequest, SpeakerRequest, SpeakerResponse};
 use super::daemon_contact::DaemonContact;
 use super::lease::{self, AddressManager};
 use super::link::{check_links, no_source_fault};
 use super::machine::{Effect, Event, Machine, State, SyncGroupState};
-use super::notify::{self, NotifyEvent, ScriptNotifier};
+use super::notify::NotifyEvent;
 use super::packet::{Advert, Checksum};
 use super::param::{self, VirtualAddress, VrrpParams};
 use super::probe::{self, AddressProbe};
@@ -22,7 +22,7 @@ use super::status::{SpeakerState, SpeakerStatusTracker};
 use super::sync_group::{self, SyncGroupTracker, SyncMemberState};
 use super::timer::BootTimer;
 use super::validate::{AcceptedAdvert, AdvertValidator, RejectedAdvert};
-use super::{attribute, no_accept, vmac};
+use super::{no_accept, vmac};
 use crate::clock::{boot_us, wall_s};
 use crate::net::events::LinkEvents;
 use crate::net::{LinkInfo, garp};
@@ -43,72 +43,29 @@ enum WakeReason {
     Links,
     Request(SpeakerRequest, oneshot::Sender<SpeakerResponse>),
     MemberState(String, Option<SyncMemberState>),
-    Terminated,
     Time,
 }
 
-/// Runs the speaker until it is stopped.
-///
-/// # Errors
-/// Fails if the control socket or netlink cannot be opened.
-pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
-    let daemon = DaemonContact::new(boot_us());
-    let attribute = attribute::spawn_publisher(env, daemon.clone())?;
-    let notifier = ScriptNotifier::start(env, log)?;
-    // Raise the priority only now, so that the helper threads and their tools do not inherit it.
-    if let Err(error) = crate::process::set_realtime_priority() {
-        log(env, &format!("running without realtime priority: {error}"));
+/// The process that runs a speaker. No method may block.
+pub(super) trait SpeakerOwner {
+    fn log(&self, text: &str);
+    /// Called when the status has changed.
+    fn publish(&self, status: &SpeakerState);
+    fn notify(&self, param: &VrrpParams, event: NotifyEvent);
+    /// Returns the daemon, if the speaker is one of its resources.
+    fn daemon(&self) -> Option<&DaemonContact> {
+        None
     }
-    lock_memory(env);
-    let link_events = LinkEvents::open()?;
-    let mut terminated = signal(SignalKind::terminate())?;
-    let mut speaker = Speaker::new(env.clone(), param, attribute, notifier, daemon)?;
-    if speaker.param.drops_packets() {
-        let applied = no_accept::apply_rules(env, &speaker.param).await;
-        applied.map_err(io::Error::other)?;
-    }
-    speaker.check_interface().await;
-    // A speaker is created in the fault state, so a fault at startup is not a change of state.
-    if speaker.param.is_pair && (speaker.is_link_fault || speaker.param.fault.is_some()) {
-        speaker.notify(NotifyEvent::Fault);
-    }
-    // Listen only after the first interface check, so that clients get a meaningful state.
-    let mut requests = control::listen(env)?;
-    let (member_tx, mut member_rx) = mpsc::channel(16);
-    let member_state = speaker.member_state.subscribe();
-    tokio::spawn(sync_group::run_state_exchange(
-        env.clone(),
-        member_state,
-        member_tx,
-    ));
-    let timer = BootTimer::new()?;
-    while *speaker.machine.state() != State::Ended {
-        let wake_reason = tokio::select! {
-            biased;
-            // If an advert and the timer are both ready, process the advert first.
-            () = speaker.wait_for_packets() => WakeReason::Packets,
-            mac = speaker.wait_for_claim() => WakeReason::Claimed(mac),
-            Some((request, reply)) = requests.recv() => WakeReason::Request(request, reply),
-            Some((name, member_state)) = member_rx.recv() => WakeReason::MemberState(name, member_state),
-            Ok(()) = link_events.changed() => WakeReason::Links,
-            _ = terminated.recv() => WakeReason::Terminated,
-            done = timer.sleep_until(speaker.wake_us()) => {
-                done?;
-                WakeReason::Time
-            }
-        };
-        speaker.handle(wake_reason).await;
-        let is_running = *speaker.machine.state() != State::Ended;
-        if is_running && speaker.fault.is_none() && speaker.imposed_fault().is_some() {
-            speaker.check_interface().await;
-        }
-        speaker.publish_member_state();
-    }
-    speaker.shut_down(requests).await;
-    Ok(())
 }
 
-struct Speaker {
+/// How a speaker has ended.
+pub(super) struct Ending {
+    pub(super) param: VrrpParams,
+    pub(super) is_moving: bool,
+    pub(super) was_master: bool,
+}
+
+pub(super) struct Speaker<O> {
     env: Env,
     param: VrrpParams,
     machine: Machine,
@@ -124,11 +81,16 @@ struct Speaker {
     probe_replies_until_us: u64,
     /// The last advert that was dropped.
     dropped: Option<(u64, String)>,
-    dropped_count: u64,
-    attribute: watch::Sender<SpeakerState>,
+    counters: Counters,
     status_tracker: SpeakerStatusTracker,
-    notifier: ScriptNotifier,
-    daemon: DaemonContact,
+    published: SpeakerState,
+    owner: O,
+    /// The sender of the last advert, even an invalid one.
+    last_master: Option<IpAddr>,
+    /// Claims of unknown hosts that have delayed a takeover.
+    unknown_claims: u32,
+    /// Whether the speaker is starting as master, so that its addresses are no leftovers.
+    is_resuming: bool,
     /// Whether this speaker is handing over to another speaker of the cluster.
     is_moving: bool,
     /// Whether this speaker was master when it stopped. If so, a backup notification is due.
@@ -154,14 +116,8 @@ struct InterfaceState {
     links: Vec<LinkInfo>,
 }
 
-impl Speaker {
-    fn new(
-        env: Env,
-        param: VrrpParams,
-        attribute: watch::Sender<SpeakerState>,
-        notifier: ScriptNotifier,
-        daemon: DaemonContact,
-    ) -> io::Result<Self> {
+impl<O: SpeakerOwner> Speaker<O> {
+    pub(super) fn new(env: Env, param: VrrpParams, owner: O) -> io::Result<Self> {
         let unknown = if param.is_v4 {
             std::net::Ipv4Addr::UNSPECIFIED.into()
         } else {
@@ -177,8 +133,10 @@ impl Speaker {
             sync_group,
             fault: None,
             is_link_fault: false,
-            notifier,
-            daemon,
+            owner,
+            last_master: None,
+            unknown_claims: 0,
+            is_resuming: false,
             is_moving: false,
             was_master: false,
             machine: Machine::new(param.settings(unknown)),
@@ -193,10 +151,69 @@ impl Speaker {
             recheck_us: None,
             probe_replies_until_us: 0,
             dropped: None,
-            dropped_count: 0,
-            attribute,
+            counters: Counters::default(),
+            published: SpeakerState::default(),
             status_tracker: SpeakerStatusTracker::default(),
         })
+    }
+
+    /// Runs the speaker until it is stopped. With `is_master`, it skips the first election.
+    ///
+    /// # Errors
+    /// Fails if the control socket or netlink cannot be opened.
+    pub(super) async fn run(
+        mut self,
+        is_master: bool,
+        sender: mpsc::Sender<PendingRequest>,
+        requests: &mut mpsc::Receiver<PendingRequest>,
+    ) -> io::Result<Ending> {
+        let link_events = LinkEvents::open()?;
+        if self.param.drops_packets() {
+            let applied = no_accept::apply_rules(&self.env, &self.param).await;
+            applied.map_err(io::Error::other)?;
+        }
+        self.is_resuming = is_master;
+        self.check_interface().await;
+        if std::mem::take(&mut self.is_resuming) {
+            self.handle_request(SpeakerRequest::Inherit).await;
+        }
+        // A speaker is created in the fault state, so a fault at startup is not a change of state.
+        if self.param.is_pair && self.fault.is_some() {
+            self.notify(NotifyEvent::Fault);
+        }
+        self.publish_member_state();
+        // Listen only after the first interface check, so that clients get a meaningful state.
+        control::listen(&self.env, sender)?;
+        let (member_tx, mut member_rx) = mpsc::channel(16);
+        let member_state = self.member_state.subscribe();
+        tokio::spawn(sync_group::run_state_exchange(
+            self.env.clone(),
+            member_state,
+            member_tx,
+        ));
+        let timer = BootTimer::new()?;
+        while *self.machine.state() != State::Ended {
+            let wake_reason = tokio::select! {
+                biased;
+                // If an advert and the timer are both ready, process the advert first.
+                () = self.wait_for_packets() => WakeReason::Packets,
+                mac = self.wait_for_claim() => WakeReason::Claimed(mac),
+                Some((request, reply)) = requests.recv() => WakeReason::Request(request, reply),
+                Some((name, member_state)) = member_rx.recv() => WakeReason::MemberState(name, member_state),
+                Ok(()) = link_events.changed() => WakeReason::Links,
+                done = timer.sleep_until(self.wake_us()) => {
+                    done?;
+                    WakeReason::Time
+                }
+            };
+            self.handle(wake_reason).await;
+            let is_running = *self.machine.state() != State::Ended;
+            if is_running && self.fault.is_none() && self.imposed_fault().is_some() {
+                self.check_interface().await;
+            }
+            self.publish_member_state();
+        }
+        Ok(self.shut_down().await)
     }
 
     async fn wait_for_packets(&self) {
@@ -241,13 +258,13 @@ impl Speaker {
     async fn handle(&mut self, wake_reason: WakeReason) {
         match wake_reason {
             WakeReason::Packets => self.receive_adverts().await,
-            WakeReason::Claimed(mac) => self.step(Event::Claimed(mac)).await,
+            WakeReason::Claimed(mac) => self.on_claim(mac).await,
             WakeReason::Links => {
                 self.check_interface().await;
                 // Restore addresses that another program has removed.
                 self.renew_addresses().await;
             }
-            WakeReason::Terminated => self.step(Event::Stopped).await,
+
             WakeReason::Request(request, reply) => {
                 let response = self.handle_request(request).await;
                 // The client may have disconnected.
@@ -306,18 +323,11 @@ impl Speaker {
         });
     }
 
-    /// Cleans up on exit and runs the final notifications.
-    async fn shut_down(self, requests: mpsc::Receiver<control::PendingRequest>) {
+    /// Cleans up on exit .
+    async fn shut_down(self) -> Ending {
         self.member_state
             .send_replace((Vec::new(), SyncMemberState::default()));
-        if self.param.vmac
-            && let Ok(snapshot) = self.address_manager.snapshot().await
-            && let Some(parent) = snapshot.find_link(&self.param.interface)
-            && let Some(macvlan) =
-                vmac::find(&snapshot, parent.index, self.param.vrid, self.param.is_v4)
-        {
-            vmac::remove(self.address_manager.handle(), macvlan.index).await;
-        }
+        vmac::remove(&self.address_manager, &self.param).await;
         if self.param.drops_packets()
             && let Err(error) = no_accept::remove(&self.env).await
         {
@@ -326,24 +336,23 @@ impl Speaker {
             ));
         }
         self.log("the VRRP speaker has stopped");
-        // Dropping the receiver lets the agent's action return. During a move, network clients are
-        // waiting for the new speaker, so drop the receiver before running the notify scripts.
-        let requests = Some(requests).filter(|_| !self.is_moving);
-        if self.param.notify.is_configured() && notify::is_node_shutting_down(&self.env).await {
-            self.notify(NotifyEvent::Stop);
-        } else if self.was_master {
-            self.notify(NotifyEvent::Backup);
+        Ending {
+            param: self.param,
+            is_moving: self.is_moving,
+            was_master: self.was_master,
         }
-        let Self {
-            attribute,
-            notifier,
-            ..
-        } = self;
-        // Stop publishing the node attribute. The agent is about to remove it, and the speaker must
-        // not set it again.
-        drop(attribute);
-        drop(requests);
-        notifier.finish().await;
+    }
+
+    async fn on_claim(&mut self, mac: garp::Mac) {
+        // In a pair, a host that has never advertised only gets the time to do so.
+        if self.param.is_pair && self.last_master.is_none() {
+            self.probe_replies_until_us = 0;
+            self.unknown_claims += 1;
+            if self.unknown_claims > 1 {
+                return;
+            }
+        }
+        self.step(Event::Claimed(mac)).await;
     }
 
     async fn on_timer(&mut self) {
@@ -369,7 +378,9 @@ impl Speaker {
         let mut error = None;
         match request {
             SpeakerRequest::Status => {
-                self.daemon.record(boot_us());
+                if let Some(daemon) = self.owner.daemon() {
+                    daemon.record(boot_us());
+                }
                 self.check_interface().await;
             }
             SpeakerRequest::Reload(env) => error = self.reload(env).await.err(),
@@ -410,6 +421,7 @@ impl Speaker {
             text,
             is_link_fault: self.is_link_fault,
             error,
+            counters: self.counters,
             member_state: Some(self.member_state()),
         }
     }
@@ -418,7 +430,9 @@ impl Speaker {
         let param = param::parse_params(&env)?;
         // As on start, reject a newly configured address that is already on this host: another
         // program or resource owns it.
-        if let Ok(snapshot) = self.address_manager.snapshot().await {
+        if !param.is_pair
+            && let Ok(snapshot) = self.address_manager.snapshot().await
+        {
             let is_new = |new: &&VirtualAddress| self.param.all_addresses().all(|a| a.ip != new.ip);
             if let Some(local) =
                 lease::find_present(param.all_addresses().filter(is_new), &snapshot)
@@ -440,8 +454,21 @@ impl Speaker {
             applied.map_err(OcfError::error)?;
         }
         self.env = env;
+        if (self.param.priority, &self.param.fault) != (param.priority, &param.fault) {
+            (self.param.priority, self.param.fault) = (param.priority, param.fault.clone());
+            self.check_interface().await;
+        }
         if param == self.param {
             return Ok(());
+        }
+        if !param.is_same_router(&self.param) {
+            self.step(Event::Unfit("the virtual router has changed".into()))
+                .await;
+            vmac::remove(&self.address_manager, &self.param).await;
+            self.last_master = None;
+        }
+        if param.sync_group != self.param.sync_group {
+            self.sync_group.start_move_grace(boot_us());
         }
         let old_addresses = self.held_addresses();
         self.checksum_variant = param.checksum.unwrap_or(self.checksum_variant);
@@ -466,25 +493,21 @@ impl Speaker {
         Ok(())
     }
 
-    /// Returns the addresses currently held, with their interface indexes.
-    fn held_addresses(&self) -> Vec<(u32, VirtualAddress)> {
-        let interface = self.interface.as_ref();
-        interface
-            .filter(|_| *self.machine.state() == State::Master)
-            .map(|interface| interface.addresses.clone())
-            .unwrap_or_default()
-    }
-
     /// Returns a fault that does not come from an interface.
     fn imposed_fault(&self) -> Option<String> {
-        let unresponsive = || self.daemon.fault(boot_us()).filter(|_| self.param.is_pair);
+        let unresponsive = || {
+            self.owner
+                .daemon()?
+                .fault(boot_us())
+                .filter(|_| self.param.is_pair)
+        };
         self.param.fault.clone().or_else(unresponsive)
     }
 
     /// Checks whether the speaker can take part in the election, and opens the interface.
     async fn check_interface(&mut self) {
         self.recheck_us = None;
-        let opened = self.open_interface().await;
+        let opened = self.open_interface(false).await;
         let opened = opened.and_then(|()| self.imposed_fault().map_or(Ok(()), Err));
         self.fault = opened.as_ref().err().cloned();
         match opened.and_then(|()| self.sync_group.fault().map_or(Ok(()), Err)) {
@@ -508,81 +531,6 @@ impl Speaker {
                 self.step(Event::Unfit(reason)).await;
             }
         }
-    }
-
-    async fn open_interface(&mut self) -> Result<(), String> {
-        let name = &self.param.interface;
-        let snapshot = match self.address_manager.snapshot().await {
-            // A netlink dump may miss an entry while links change, so confirm a link fault with a
-            // second dump.
-            Ok(snapshot) if check_links(&self.param, &snapshot).is_err() => {
-                self.address_manager.snapshot().await
-            }
-            snapshot => snapshot,
-        };
-        let snapshot = match snapshot {
-            Ok(snapshot) => snapshot,
-            // Tolerate a failed query; the next check retries it.
-            Err(_) if self.interface.is_some() => return Ok(()),
-            Err(error) => return Err(error.to_string()),
-        };
-        if snapshot.find_link(name).is_none() {
-            self.interface = None;
-        }
-        let checked = check_links(&self.param, &snapshot);
-        self.is_link_fault = checked.is_err();
-        let link = checked?;
-        let (vrid, is_v4) = (self.param.vrid, self.param.is_v4);
-        let macvlan = vmac::find(&snapshot, link.index, vrid, is_v4).filter(|_| self.param.vmac);
-        let source = socket::source_address(&self.param, link, &snapshot.addresses);
-        let is_open = self.interface.as_ref().is_some_and(|interface| {
-            // Reopen if the source address is no longer local; it may have moved to another host.
-            let from = interface.socket.source_ip();
-            let stays = self.param.source == Some(from)
-                || source.is_none()
-                || snapshot.addresses.iter().any(|local| local.ip == from);
-            interface.link.index == link.index
-                && interface.link.mac == link.mac
-                && interface.macvlan == macvlan.map(|it| it.index)
-                && stays
-        });
-        if is_open {
-            return Ok(());
-        }
-        let Some(from) = source else {
-            self.is_link_fault = true;
-            return Err(no_source_fault(&self.param));
-        };
-        let address_link = if !self.param.vmac {
-            link
-        } else if let Some(macvlan) = macvlan {
-            macvlan
-        } else {
-            vmac::create(self.address_manager.handle(), &snapshot, link, vrid, is_v4).await?;
-            return Err("waiting for the virtual MAC interface to come up".to_owned());
-        };
-        let addresses =
-            lease::resolve_interfaces(self.param.all_addresses(), address_link.index, &snapshot)?;
-        let socket = AdvertSocket::open(&self.param, link, address_link, from)
-            .map_err(|e| format!("failed to open interface {name} for adverts: {e}"))?;
-        let mut probes = Vec::new();
-        for (link, ips) in probe::addresses_by_link(&self.param, link, &snapshot) {
-            match AddressProbe::open(link, ips) {
-                Ok(probe) => probes.push(probe),
-                Err(error) => self.log(&format!(
-                    "addresses will be taken over without probing: {error}"
-                )),
-            }
-        }
-        self.interface = Some(InterfaceState {
-            socket,
-            probes,
-            addresses,
-            links: snapshot.links.clone(),
-            link: link.clone(),
-            macvlan: macvlan.map(|it| it.index),
-        });
-        Ok(())
     }
 
     async fn receive_adverts(&mut self) {
@@ -612,6 +560,9 @@ impl Speaker {
 
     async fn on_advert(&mut self, advert: AcceptedAdvert) {
         self.status_tracker.record_advert(boot_us());
+        self.last_master = Some(advert.from);
+        self.counters.advert_rcvd += 1;
+        self.counters.pri_zero_rcvd += u64::from(advert.priority == 0);
         if self.param.checksum.is_none() {
             self.checksum_variant = advert.checksum;
         }
@@ -629,14 +580,14 @@ impl Speaker {
     }
 
     fn notify(&self, event: NotifyEvent) {
-        let VrrpParams {
-            notify, priority, ..
-        } = &self.param;
-        self.notifier.enqueue(notify, event, *priority);
+        if !self.is_resuming || event == NotifyEvent::Master {
+            self.owner.notify(&self.param, event);
+        }
     }
 
     fn on_rejected_advert(&mut self, dropped: &RejectedAdvert) {
-        self.dropped_count += 1;
+        self.counters.advert_dropped += 1;
+        self.last_master = Some(dropped.from);
         let (now_us, reason) = (boot_us(), dropped.to_string());
         self.status_tracker.record_rejection(now_us, dropped);
         self.publish_status();
@@ -644,7 +595,7 @@ impl Speaker {
         if self.dropped.as_ref().is_none_or(is_old) {
             self.log(&format!(
                 "{reason} ({} dropped in total)",
-                self.dropped_count
+                self.counters.advert_dropped
             ));
             self.dropped = Some((now_us, reason));
         }
@@ -668,7 +619,9 @@ impl Speaker {
             if before.as_str() != state.as_str() {
                 let text = state.text(self.param.priority);
                 self.log(&text);
+                self.counters.release_master += u64::from(before == State::Master);
                 if *state == State::Master {
+                    self.counters.become_master += 1;
                     self.validator.reset();
                 }
                 match (&before, state) {
@@ -698,20 +651,17 @@ impl Speaker {
     /// Publishes status changes to the cluster.
     fn publish_status(&mut self) {
         let state = self.machine.state();
-        if *state == State::Ended {
+        if *state == State::Ended || self.is_resuming {
             return;
         }
         let (now_us, priority) = (boot_us(), self.param.priority);
         let status = self
             .status_tracker
             .status(now_us, wall_s(), state, priority);
-        self.attribute.send_if_modified(|published| {
-            let is_new = published != status;
-            if is_new {
-                published.clone_from(status);
-            }
-            is_new
-        });
+        if self.published != *status {
+            self.published.clone_from(status);
+            self.owner.publish(status);
+        }
     }
 
     async fn perform(&mut self, effect: Effect) -> Result<(), String> {
@@ -732,13 +682,20 @@ impl Speaker {
             Effect::Announce => self.begin_announcing(),
             Effect::Ask => {
                 self.probe_replies_until_us = boot_us() + PROBE_REPLY_WINDOW_US;
-                self.probes().for_each(AddressProbe::send_probes);
+                let master = self
+                    .interface
+                    .as_ref()
+                    .map(|it| it.link.index)
+                    .zip(self.last_master);
+                self.probes().for_each(|it| it.send_probes(master));
             }
         }
         Ok(())
     }
 
     fn advertise(&mut self, priority: u8) {
+        self.counters.advert_sent += 1;
+        self.counters.pri_zero_sent += u64::from(priority == 0);
         let advert = Advert {
             version: self.param.version,
             vrid: self.param.vrid,
@@ -757,95 +714,20 @@ impl Speaker {
         }
     }
 
-    async fn acquire_addresses(&mut self) -> Result<(), String> {
-        self.renew_us = Some(boot_us() + lease::RENEW_INTERVAL_US);
-        let interface = self
-            .interface
-            .as_ref()
-            .ok_or("the interface no longer exists")?;
-        for (link, address) in &interface.addresses {
-            self.address_manager.add_or_renew(*link, address).await?;
-        }
-        Ok(())
-    }
-
-    async fn renew_addresses(&mut self) {
-        if *self.machine.state() == State::Master
-            && let Err(reason) = self.acquire_addresses().await
-        {
-            self.step(Event::Unfit(reason)).await;
-            self.interface = None;
-        }
-    }
-
-    async fn release(&self, link: u32, address: &VirtualAddress) {
-        if let Err(error) = self.address_manager.release(link, address).await {
-            // The address is no longer renewed, so it expires within two seconds.
-            self.log(&error.to_string());
-        }
-    }
-
-    fn begin_announcing(&mut self) {
-        if self.param.garp.count > 0 {
-            self.announce();
-        }
-        self.bursts.begin(boot_us(), self.param.garp);
-    }
-
-    /// Sends one announcement for each address.
-    fn announce(&self) {
-        let Some(interface) = &self.interface else {
-            return;
-        };
-        for link in interface.links.iter().filter(|link| link.is_ethernet()) {
-            let local: Vec<_> = interface
-                .addresses
-                .iter()
-                .filter(|(index, _)| *index == link.index)
-                .collect();
-            if local.is_empty() {
-                continue;
-            }
-            let Ok(mut socket) = garp::PacketSocket::open(link) else {
-                continue;
-            };
-            for (_, address) in local {
-                // A full queue is not fatal; the announcement is repeated.
-                drop(socket.announce(address.ip));
-            }
-            // Closing a packet socket blocks.
-            tokio::task::spawn_blocking(move || drop(socket));
-        }
-    }
-
     fn log(&self, text: &str) {
-        log(&self.env, text);
+        self.owner.log(text);
     }
 }
 
-/// Locks memory so that paging cannot delay the election.
-fn lock_memory(env: &Env) {
+/// Keeps other processes and paging from delaying the elections on this thread.
+pub(super) fn prioritize_thread(log: fn(&str)) {
     use rustix::mm::{MlockAllFlags, mlockall};
-    if let Err(error) = mlockall(MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT) {
-        log(
-            env,
-            &format!("failed to lock memory, so paging may cause delays: {error}"),
-        );
+    if let Err(error) = crate::process::set_realtime_priority() {
+        log(&format!("running without realtime priority: {error}"));
     }
-}
-
-/// Logs to syslog, since this process's output is not read.
-fn log(env: &Env, text: &str) {
-    const DAEMON_NOTICE: u8 = 3 << 3 | 5;
-    let name = control::resource_name(env);
-    let line = format!(
-        "<{DAEMON_NOTICE}>systole-vrrp[{}]: {name}: {text}",
-        std::process::id()
-    );
-    // Without a syslog socket, the message is discarded.
-    if let Ok(socket) = UnixDatagram::unbound()
-        && socket.set_nonblocking(true).is_ok()
-    {
-        let _ = socket.send_to(line.as_bytes(), "/dev/log");
+    if let Err(error) = mlockall(MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT) {
+        log(&format!(
+            "failed to lock memory, so paging may cause delays: {error}"
+        ));
     }
 }

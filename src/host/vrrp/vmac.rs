@@ -8,6 +8,8 @@ use std::fs;
 use rtnetlink::packet_route::link::MacVlanMode;
 use rtnetlink::{Handle, LinkMacVlan};
 
+use super::lease::AddressManager;
+use super::param::VrrpParams;
 use crate::net::{LinkInfo, NetworkSnapshot};
 
 /// Sysctls for the parent interface, which shares a subnet with the virtual MAC interface. The
@@ -29,22 +31,26 @@ const VMAC_SYSCTLS: [(&str, &str); 5] = [
 
 /// Returns the two candidate interface names. The first is `vrrp.51`, as in keepalived. The second
 /// appends the parent's index, as in `vrrp.51.3`, for when another interface uses the same VRID.
-fn candidate_names(parent: u32, vrid: u8, is_v4: bool) -> [String; 2] {
+/// A configured name replaces both.
+fn candidate_names(parent: u32, param: &VrrpParams) -> Vec<String> {
+    let VrrpParams { vrid, is_v4, .. } = *param;
+    if let Some(name) = &param.vmac_name {
+        return vec![name.clone()];
+    }
     let kind = if is_v4 { "vrrp" } else { "vrrp6" };
-    [format!("{kind}.{vrid}"), format!("{kind}.{vrid}.{parent}")]
+    vec![format!("{kind}.{vrid}"), format!("{kind}.{vrid}.{parent}")]
 }
 
 /// Finds the existing virtual MAC interface. It is identified by its parent interface, so it is
 /// found again after a restart.
-pub(super) fn find(
-    snapshot: &NetworkSnapshot,
+pub(super) fn find<'a>(
+    snapshot: &'a NetworkSnapshot,
     parent: u32,
-    vrid: u8,
-    is_v4: bool,
-) -> Option<&LinkInfo> {
-    let names = candidate_names(parent, vrid, is_v4);
+    param: &VrrpParams,
+) -> Option<&'a LinkInfo> {
+    let names = candidate_names(parent, param);
     let mut existing = names.iter().filter_map(|name| snapshot.find_link(name));
-    existing.find(|link| link.up && link.below == Some(parent))
+    existing.find(|link| link.up && is_ours(link, parent, param))
 }
 
 /// Creates the interface.
@@ -55,24 +61,22 @@ pub(super) async fn create(
     handle: &Handle,
     snapshot: &NetworkSnapshot,
     parent: &LinkInfo,
-    vrid: u8,
-    is_v4: bool,
+    param: &VrrpParams,
 ) -> Result<(), String> {
-    let mut names = candidate_names(parent.index, vrid, is_v4).into_iter();
+    let mut names = candidate_names(parent.index, param).into_iter();
     // A name is taken if it exists on another parent interface.
     let is_taken = |name: &String| {
         let existing = snapshot.find_link(name);
-        existing.is_some_and(|link| link.below != Some(parent.index))
+        existing.is_some_and(|link| !is_ours(link, parent.index, param))
     };
     let name = names.find(|name| !is_taken(name)).ok_or_else(|| {
         format!(
-            "interfaces named vrrp.{vrid} already exist, but on a parent interface other than {}; \
-             use another vrid, or remove them with `ip link delete`",
-            parent.name
+            "interface {} already exists, but is not this router's on {}; use another name or vrid, or remove it with `ip link delete`",
+candidate_names(parent.index, param)[0],parent.name
         )
     })?;
     let failed = |e: rtnetlink::Error| format!("failed to create interface {name}: {e}");
-    let mac = vec![0, 0, 0x5e, 0, if is_v4 { 1 } else { 2 }, vrid];
+    let mac = mac_of(param).to_vec();
     // Use VEPA mode. In private mode, the parent interface would not receive multicast frames whose
     // source is the virtual MAC, and so would miss the adverts of every peer that uses that MAC.
     let link = LinkMacVlan::new(&name, parent.index, MacVlanMode::Vepa).address(mac);
@@ -109,8 +113,22 @@ fn rp_filter_mode() -> &'static str {
     }
 }
 
-/// Deletes the interface.
-pub(super) async fn remove(handle: &Handle, link: u32) {
-    // It may already be gone.
-    let _ = handle.link().del(link).execute().await;
+/// Returns the virtual router's MAC.
+pub(super) fn mac_of(param: &VrrpParams) -> [u8; 6] {
+    [0, 0, 0x5e, 0, if param.is_v4 { 1 } else { 2 }, param.vrid]
+}
+
+fn is_ours(link: &LinkInfo, parent: u32, param: &VrrpParams) -> bool {
+    link.below == Some(parent) && link.mac == mac_of(param)
+}
+
+/// Deletes the interface, if there is one.
+pub(super) async fn remove(manager: &AddressManager, param: &VrrpParams) {
+    if param.vmac
+        && let Ok(snapshot) = manager.snapshot().await
+        && let Some(parent) = snapshot.find_link(&param.interface)
+        && let Some(macvlan) = find(&snapshot, parent.index, param)
+    {
+        let _ = manager.handle().link().del(macvlan.index).execute().await;
+    }
 }

@@ -33,10 +33,14 @@ pub(super) struct Keepalived {
 
 impl Keepalived {
     pub(super) fn find() -> Self {
-        let has_systemd = Path::new("/run/systemd/system").is_dir();
+        let has_systemd = Path::new("/run/systemd/system").is_dir()
+            && !systole_host::pair_control::has_unit_alias();
         let instance = match has_systemd && systemctl("is-active").is_ok() {
             true => Instance::Unit,
-            false => read_pid().map_or(Instance::None, Instance::Process),
+            false => PID_FILES
+                .iter()
+                .find_map(read_pid)
+                .map_or(Instance::None, Instance::Process),
         };
         Self {
             instance,
@@ -93,12 +97,15 @@ impl Keepalived {
 }
 
 /// Returns the running keepalived named by a PID file.
-fn read_pid() -> Option<Pid> {
-    PID_FILES.iter().find_map(|file| {
-        let text = std::fs::read_to_string(file).ok()?;
-        let pid = text.trim().parse().ok().filter(|pid: &i32| *pid > 0)?;
-        Pid::from_raw(pid).filter(|pid| is_keepalived(*pid))
-    })
+fn read_pid(file: impl AsRef<Path>) -> Option<Pid> {
+    let text = std::fs::read_to_string(file).ok()?;
+    let pid = text.trim().parse().ok().filter(|pid: &i32| *pid > 0)?;
+    Pid::from_raw(pid).filter(|pid| is_keepalived(*pid))
+}
+
+/// Whether another process named keepalived runs with this PID file.
+pub(super) fn runs_with(file: &Path) -> bool {
+    read_pid(file).is_some_and(|it| it != rustix::process::getpid())
 }
 
 /// Whether the process is a keepalived that has not exited. A stale PID file may name any process.

@@ -24,7 +24,7 @@ use super::reload::PreviousImport;
 use super::{ImportContext, Source};
 use crate::blocks;
 
-pub(crate) use script_security::{DISABLED_SCRIPT_NOTE, PathPermissions};
+pub(crate) use script_security::PathPermissions;
 
 /// Imports all keepalived files.
 pub(super) fn read(
@@ -73,6 +73,17 @@ pub(super) fn read(
             used_ids.extend(host.config_id.split('.').next().map(str::to_owned));
             used_ids.insert(host.config_id);
             for (at, pattern) in &tree.missing {
+                if context.pair.is_some() {
+                    // An empty directory of fragments is usual.
+                    if !pattern.contains('*') {
+                        builder.note_mistake(
+                            at,
+                            format!("include {pattern}"),
+                            "the file is missing",
+                        );
+                    }
+                    continue;
+                }
                 let text = "no matching file was found, so its content is missing: copy the included \
                      directory too, and import again";
                 builder.note_no_equivalent(at, format!("include {pattern}"), text);
@@ -84,14 +95,14 @@ pub(super) fn read(
                 let new = format!("{dir}: the files referenced there must exist on every node");
                 builder.note_converted(at, "${_PWD}", new);
             }
-            let uses_vrrp = context.is_mixed || context.pair.is_some();
+
             let user = script_security::apply(&mut tree.items, context, builder);
             if let Some(user) = &user {
                 let new =
                     format!("params user={user}, as in keepalived; every node needs this user");
                 builder.note_converted(&at, "scripts without a user", new);
             }
-            let mut read = read::read(&tree.items, &host.name, uses_vrrp, user, builder)?;
+            let mut read = read::read(&tree.items, &host.name, context, user, builder)?;
             read.is_local = host.name == context.local_host;
             hosts.push(read);
             assigned.push((host.name, &source.file));

@@ -18,6 +18,10 @@ pub(super) struct HostConfig {
     pub(super) name: String,
     /// Whether VRRP is used because another host still runs keepalived, or in pair mode.
     pub(super) is_mixed: bool,
+    /// Whether the pair process runs the file.
+    pub(super) is_pair: bool,
+    /// The static addresses, routes and rules of a pair.
+    pub(super) statics: Vec<RouteOrRule>,
     /// Whether this is the host running the import.
     pub(super) is_local: bool,
     pub(super) globals: Globals,
@@ -40,6 +44,10 @@ impl HostConfig {
 /// `global_defs`.
 #[derive(Debug, Default)]
 pub(super) struct Globals {
+    pub(super) router_id: Option<String>,
+    /// The `startup` and `shutdown` scripts, and their timeouts.
+    pub(super) hooks: BTreeMap<&'static str, NotifyScript>,
+    pub(super) hook_timeouts: NamedParams,
     pub(super) mails: Vec<(SourceLocation, String)>,
     /// Mail agent parameters: sender, server and HELO name.
     pub(super) mail: BTreeMap<&'static str, (SourceLocation, String)>,
@@ -199,6 +207,8 @@ pub(super) struct Script {
     pub(super) run: ScriptRunSettings,
     /// The file whose number is read.
     pub(super) file: Option<String>,
+    /// Whether `init_file` replaces an existing file.
+    pub(super) overwrites: bool,
 }
 
 /// How a script is run.

@@ -20,13 +20,14 @@ pub(super) use server::format_config as server_text;
 pub(super) fn read(
     items: &[Item],
     name: &str,
-    is_mixed: bool,
+    context: &crate::import::ImportContext<'_>,
     script_user: Option<String>,
     builder: &mut ImportBuilder,
 ) -> Result<HostConfig, BlockSyntaxError> {
     let mut host = HostConfig {
         name: name.to_owned(),
-        is_mixed,
+        is_mixed: context.is_mixed || context.pair.is_some(),
+        is_pair: context.pair.is_some(),
         ..HostConfig::default()
     };
     host.globals.user = script_user;
@@ -56,6 +57,9 @@ pub(super) fn read(
             "vrrp_script" => track::read_script(item, &mut host, builder)?,
             "vrrp_track_process" => track::read_track_process(item, &mut host, builder)?,
             "track_file" | "vrrp_track_file" => track::read_track_file(item, &mut host, builder)?,
+            "static_ipaddress" | "static_routes" | "static_rules" if host.is_pair => {
+                address::read_statics(item, &mut host, builder)?
+            }
             "SSL" => common::read_ssl(item, &mut host.globals, builder)?,
             "vrrp_instance" => common::read_sync_daemon_interface(item, &mut host.globals),
             _ => {}
@@ -99,6 +103,7 @@ fn note_other_block(item: &Item, host: &HostConfig, builder: &mut ImportBuilder)
                 false => builder.note_not_needed(at, text, "no virtual_server references it"),
             }
         }
+        "static_ipaddress" | "static_routes" | "static_rules" if host.is_pair => {}
         "static_ipaddress" | "static_routes" | "static_rules" | "track_group"
         | "static_track_group" => builder.note_no_equivalent(
             at,
@@ -141,7 +146,7 @@ fn keyword_of(item: &Item) -> &str {
 }
 
 fn note_unknown(item: &Item, builder: &mut ImportBuilder) {
-    builder.note_no_equivalent(
+    builder.note_mistake(
         &item.at,
         item.text(),
         "this keyword is not known to the importer or to keepalived, which ignores it; remove it",
@@ -221,7 +226,7 @@ fn parse_seconds(item: &Item, builder: &mut ImportBuilder) -> Option<String> {
 /// Reports a line that keepalived warns about and ignores.
 fn note_ignored(item: &Item, why: &str, builder: &mut ImportBuilder) {
     let text = format!("{why}; keepalived also ignores it, so it is left out");
-    builder.note_no_equivalent(&item.at, item.text(), text);
+    builder.note_mistake(&item.at, item.text(), text);
 }
 
 const COUNT_RANGE: (i32, i32) = (0, 1_000_000);

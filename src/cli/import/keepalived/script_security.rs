@@ -10,10 +10,12 @@ use super::read::user_words;
 /// The user that runs scripts if it exists and the file names no other.
 const DEFAULT_USER: &str = "keepalived_script";
 /// Starts the note on a script that is left out.
-pub(crate) const DISABLED_SCRIPT_NOTE: &str = "keepalived does not run this script";
+const DISABLED_SCRIPT_NOTE: &str = "keepalived does not run this script";
 
 /// Keywords whose arguments are a command, and optionally a user and a group.
-const NOTIFY_KEYWORDS: [&str; 13] = [
+const NOTIFY_KEYWORDS: [&str; 15] = [
+    "startup_script",
+    "shutdown_script",
     "notify",
     "notify_master",
     "notify_backup",
@@ -124,11 +126,15 @@ impl ScriptFilter<'_> {
                 self.is_default_used |= user.is_empty();
                 return true;
             };
-            let text =
-                format!("{DISABLED_SCRIPT_NOTE}, so it is left out: {why}, and import again");
+            let next = if self.context.pair.is_some() {
+                "reload"
+            } else {
+                "import again"
+            };
+            let text = format!("{DISABLED_SCRIPT_NOTE}, so it is left out: {why}, and {next}");
             // A cluster's configuration may be imported on a host that differs from its nodes.
             match self.context.pair {
-                Some(_) => builder.note_not_needed(&item.at, item.text(), text),
+                Some(_) => builder.note_mistake(&item.at, item.text(), text),
                 None => builder.note_warning(&item.at, item.text(), text),
             }
             if item.is("vrrp_script") {
@@ -140,6 +146,24 @@ impl ScriptFilter<'_> {
 
     /// Returns why keepalived would not run a command, and the remedy.
     fn objection(&self, command: &str, user: &[String]) -> Option<String> {
+        let program = command.split_whitespace().next()?.trim_matches(['\'', '"']);
+        if self.context.pair.is_some() && !program.starts_with('<') {
+            let mut parts = (self.context.path_permissions)(program).into_iter();
+            if (self.context.read_program)(program).is_none()
+                || parts.any(|it| it.mode & 0o111 == 0)
+            {
+                return Some(format!(
+                    "{program} is missing or not executable; install it"
+                ));
+            }
+            if let Some(name) = user
+                .first()
+                .or(self.default.first())
+                .filter(|it| (self.context.find_user)(it, None).is_none())
+            {
+                return Some(format!("there is no user {name}; create it"));
+            }
+        }
         let user = if user.is_empty() {
             &self.default[..]
         } else {
@@ -158,7 +182,6 @@ impl ScriptFilter<'_> {
                 (self.context.find_user)(name, group.first().map(String::as_str))?,
             ),
         };
-        let program = command.split_whitespace().next()?.trim_matches(['\'', '"']);
         let mut parts = (self.context.path_permissions)(program).into_iter();
         if ids.0 != 0 {
             let path = parts.find(|it| !it.is_executable_by(ids))?.path;

@@ -18,7 +18,15 @@ pub(super) fn inspect(
         let groups = host.groups.iter().map(|it| &it.notify);
         let notify = host.instances.iter().map(|it| &it.notify).chain(groups);
         let notify = notify.flat_map(|it| it.commands.values());
-        for (at, command, is_check) in checks.chain(notify.map(|it| (&it.at, &it.command, false))) {
+        let lines = host.servers.iter().flat_map(|it| &it.config);
+        let lines = lines.flat_map(|it| it.block.iter().flatten().chain([it]));
+        let servers = lines
+            .filter(|it| it.is("notify_down") || it.is("quorum_down"))
+            .filter_map(|it| Some((&it.at, it.words.get(1)?, false)));
+        for (at, command, is_check) in checks
+            .chain(notify.map(|it| (&it.at, &it.command, false)))
+            .chain(servers)
+        {
             let program = command.split_whitespace().next().unwrap_or_default();
             let program = program.trim_matches(['\'', '"']);
             let text = (context.read_program)(program);
@@ -32,7 +40,25 @@ pub(super) fn inspect(
             }
             let text = text.unwrap_or_default();
             let mut lines = text.lines().chain([command.as_str()]);
-            if let Some(line) = lines.find(|line| stops_keepalived(line)) {
+            if let Some(pair) = context.pair {
+                let uses_unit = |it: &str| {
+                    ["systemctl", "service ", "init.d/"]
+                        .iter()
+                        .any(|word| it.contains(word))
+                };
+                if let Some(line) =
+                    lines.find(|it| !pair.has_unit_name && stops_keepalived(it) && uses_unit(it))
+                {
+                    builder.note_warning(
+                        at,
+                        command.as_str(),
+                        format!(
+                            "`{}` needs the package systole-keepalived; install it",
+                            line.trim()
+                        ),
+                    );
+                }
+            } else if let Some(line) = lines.find(|line| stops_keepalived(line)) {
                 let problem = format!(
                     "`{}` no longer moves the address: make the check exit with a non-zero status \
                      instead, and track it without a weight",

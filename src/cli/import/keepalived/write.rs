@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! instance, sync group   a primitive, or a group of several; a location with each host's priority
-//!                        in mixed and pair mode: a VRRP speaker, which sets the addresses itself
+//!                        in mixed mode: a VRRP speaker, which sets the addresses itself
 //! script, interface      a clone that maintains a node attribute; a location rule on it
 //! virtual server         a clone, started before the address
 //! notify                 a clone that reports the state of its host
@@ -55,6 +55,9 @@ pub(super) fn write(
     }
     let groups = merge::merge_sync_groups(hosts, &routers);
     let units = failover_units(&routers, &groups);
+    if let Some((settings, host)) = context.pair.zip(hosts.first()) {
+        return pair::write(host, &units, settings, context, builder);
+    }
     let is_mixed = hosts.iter().any(|host| host.is_mixed);
     let mut written = BTreeSet::new();
     let mut ids = ids::ResourceIds::new(&routers, builder);
@@ -66,17 +69,14 @@ pub(super) fn write(
     for unit in &units {
         let foreign = written.clone();
         let (name, primitives) = match is_mixed {
-            true => speaker::write_speakers(unit, context.pair, &mut written, builder)?,
+            true => speaker::write_speakers(unit, &mut written, builder)?,
             false => vip::write_vip_resources(unit, &mut written, &mut ids, builder)?,
         };
         checks.add_unit(unit, &name);
-        if context.pair.is_some() {
-            pair::write_location(unit, &name, builder)?;
-        } else {
-            placement::write_priorities(unit, &name, hosts, &mut timers, builder)?;
-            placement::write_master_bonus(unit, &name, builder)?;
-            check::write_location_rules(unit, &name, builder)?;
-        }
+
+        placement::write_priorities(unit, &name, hosts, &mut timers, builder)?;
+        placement::write_master_bonus(unit, &name, builder)?;
+        check::write_location_rules(unit, &name, builder)?;
         if !is_mixed {
             let resources = notify::UnitResources {
                 name: &name,
@@ -96,11 +96,6 @@ pub(super) fn write(
     let clones = server::write(hosts, &placed, &mut subjects, builder)?;
     fifo_reader::write(hosts, &placed, &notifiers, &clones, alerts, builder)?;
     alert::write_mail_alert(hosts, &subjects, alerts, builder)?;
-    if context.pair.is_some() {
-        return units
-            .first()
-            .map_or(Ok(()), |unit| pair::write_options(unit.at, builder));
-    }
     if let Some(at) = units.first().map(|unit| unit.at) {
         disable_fencing_without_device(at, hosts, context, builder)?;
     }

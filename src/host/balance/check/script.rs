@@ -6,16 +6,15 @@ use std::time::Duration;
 use super::timeout::CheckError;
 use crate::balance::config::ScriptCheck;
 use crate::balance::script;
-use crate::process::ProcessExit;
 
 pub(super) async fn run_check(script: &ScriptCheck) -> Result<i64, CheckError> {
     let limit = Duration::from_millis(script.timeout_ms);
-    let output = script::run(&script.program, limit).await?;
-    match (output.how, script.weight) {
-        (ProcessExit::Exited(0), _) => Ok(0),
-        (ProcessExit::Exited(status @ 2..), Some(weight)) => {
-            Ok(i64::from(status) - 2 - i64::from(weight))
-        }
-        (exit, _) => Err(script::describe_exit(&exit, limit)),
+    let status = script::script_of(&script.program)
+        .status(Some(limit), std::future::pending())
+        .await?;
+    match (status, script.weight) {
+        (0, _) => Ok(0),
+        (2.., Some(weight)) => Ok(i64::from(status) - 2 - i64::from(weight)),
+        _ => Err(format!("exit status {status}")),
     }
 }

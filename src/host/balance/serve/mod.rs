@@ -10,7 +10,7 @@
 //! and scripts, and call `attrd_updater`.
 
 mod address_monitor;
-mod attributes;
+
 mod connection_sync;
 mod fifo;
 mod status;
@@ -26,10 +26,9 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 
-use attributes::Attributes;
 use connection_sync::{ConnectionSync, SyncRequest};
 use status::{StatusQueryResult, StatusTracker};
-use worker::{StateNotification, WorkerHandle};
+use worker::WorkerHandle;
 
 use super::check;
 use super::config::CheckKind;
@@ -40,6 +39,7 @@ use super::protocol::{Action, HEARTBEAT, Reply, Request};
 use super::state_dir::{StateDir, StateRecord};
 use super::status::VirtualServerState;
 use crate::clock::Mono;
+use crate::ocf::attributes::{self, Attributes};
 use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
 
@@ -93,7 +93,11 @@ async fn run(state_dir: StateDir) -> io::Result<()> {
     let (sender, mut inbox) = mpsc::channel(INBOX_CAPACITY);
     let (attributes, attributes_rx) = watch::channel(Attributes::new());
     let busy = Arc::new(());
-    tokio::spawn(attributes::run(attributes_rx, Arc::clone(&busy)));
+    tokio::spawn(attributes::run(
+        crate::ocf::env(),
+        attributes_rx,
+        Arc::clone(&busy),
+    ));
     let mut server = BalancerProcess {
         machine: Machine::default(),
         planes: BTreeMap::new(),
@@ -520,14 +524,10 @@ impl BalancerProcess {
             }
             Effect::Call { name, program } => {
                 if let Some(service) = self.services.get(&name) {
-                    service.worker.notify(StateNotification::Program(program));
+                    service.worker.notify(&program);
                 }
             }
-            Effect::Write { name, pipes, line } => {
-                if let Some(service) = self.services.get(&name) {
-                    service.worker.notify(StateNotification::Line(pipes, line));
-                }
-            }
+            Effect::Write { pipes, line, .. } => fifo::write(&pipes, &line),
             Effect::Tell {
                 name,
                 quorum,

@@ -6,18 +6,13 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
-use super::fifo;
 use crate::balance::config::Program;
 use crate::balance::dataplane::DataPlane;
 use crate::balance::script;
 use crate::balance::table::Table;
 use crate::ocf::OcfError;
-use crate::process::ProcessExit;
+use crate::process::script::ScriptQueue;
 
-/// Maximum queued notifications. Further ones are dropped and logged.
-const MAX_QUEUED_NOTIFICATIONS: usize = 1024;
-/// Timeout of a notify script, so that it cannot block the queue.
-const NOTIFY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay before retrying a table that the kernel rejected.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
@@ -48,16 +43,7 @@ pub(super) struct WorkerHandle {
     updates: watch::Sender<TableUpdate>,
     results: watch::Receiver<UpdateResult>,
     verify_requests: mpsc::Sender<oneshot::Sender<VerifyResult>>,
-    notifications: mpsc::Sender<StateNotification>,
-}
-
-/// A notification of a state change.
-#[derive(Debug)]
-pub(super) enum StateNotification {
-    /// Run a script.
-    Program(Program),
-    /// Write a line to these FIFOs.
-    Line(Vec<String>, String),
+    scripts: ScriptQueue,
 }
 
 impl WorkerHandle {
@@ -66,7 +52,6 @@ impl WorkerHandle {
         let (updates, updates_rx) = watch::channel((0, None));
         let (results_tx, results) = watch::channel((0, Ok(())));
         let (verify_requests, verify_rx) = mpsc::channel(4);
-        let (notifications, notifications_rx) = mpsc::channel(MAX_QUEUED_NOTIFICATIONS);
         tokio::spawn(run_table_task(
             plane,
             updates_rx,
@@ -74,12 +59,12 @@ impl WorkerHandle {
             verify_rx,
             Arc::clone(&busy),
         ));
-        tokio::spawn(run_notify_task(notifications_rx, busy));
+
         Self {
             updates,
             results,
             verify_requests,
-            notifications,
+            scripts: ScriptQueue::new(|text| tracing::warn!("{text}"), std::future::ready(busy)),
         }
     }
 
@@ -98,13 +83,8 @@ impl WorkerHandle {
         self.updates.borrow().0
     }
 
-    pub(super) fn notify(&self, notification: StateNotification) {
-        if let Err(error) = self.notifications.try_send(notification) {
-            tracing::error!(
-                %error,
-                "failed to queue a notify script or FIFO line, so it is dropped: {error}"
-            );
-        }
+    pub(super) fn notify(&self, program: &Program) {
+        self.scripts.push(script::script_of(program));
     }
 
     /// Waits until the last update is applied.
@@ -198,30 +178,4 @@ async fn verify_table(plane: &DataPlane, desired: Option<&(Table, bool)>) -> Ver
         plane.install(table).await?;
     }
     Ok(is_intact)
-}
-
-async fn run_notify_task(mut notifications_rx: mpsc::Receiver<StateNotification>, _busy: Arc<()>) {
-    while let Some(notification) = notifications_rx.recv().await {
-        let program = match notification {
-            StateNotification::Program(program) => program,
-            StateNotification::Line(pipes, line) => {
-                fifo::write(&pipes, &line);
-                continue;
-            }
-        };
-        let name = program.words.join(" ");
-        match script::run(&program, NOTIFY_TIMEOUT).await {
-            Ok(output) if output.how == ProcessExit::Exited(0) => {}
-            Ok(output) => tracing::warn!(
-                path = program.words.first(),
-                "notify script '{name}' failed: {}",
-                script::describe_exit(&output.how, NOTIFY_TIMEOUT)
-            ),
-            Err(error) => tracing::warn!(
-                path = program.words.first(),
-                error,
-                "failed to run notify script '{name}': {error}"
-            ),
-        }
-    }
 }

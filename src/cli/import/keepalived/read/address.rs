@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use crate::blocks::Item;
 use crate::import::draft::ImportBuilder;
-use crate::import::keepalived::model::{Address, Instance, RouteOrRule};
+use crate::import::keepalived::model::{Address, HostConfig, Instance, RouteOrRule};
 
 /// Reads one address.
 pub(super) fn read_address(
@@ -25,6 +25,14 @@ pub(super) fn read_address(
         super::note_ignored(line, &format!("{text:?} is not an IP address"), builder);
         return;
     };
+    let first = instance.addresses.iter().find(|it| !it.is_excluded);
+    if is_mixed && !is_excluded && first.is_some_and(|it| it.ip.is_ipv4() != ip.is_ipv4()) {
+        return super::note_ignored(
+            line,
+            "an address of the other IP version belongs in virtual_ipaddress_excluded",
+            builder,
+        );
+    }
     let max_prefix = if ip.is_ipv4() { 32 } else { 128 };
     let parse_prefix = |length: &str| length.parse().ok().filter(|length| *length <= max_prefix);
     let prefix = length.and_then(parse_prefix);
@@ -32,7 +40,7 @@ pub(super) fn read_address(
         let text = format!(
             "{length:?} is not a valid prefix length; using {max_prefix}, as keepalived does"
         );
-        builder.note_no_equivalent(&line.at, line.text(), text);
+        builder.note_mistake(&line.at, line.text(), text);
     }
     let mut address = Address {
         at: line.at.clone(),
@@ -109,7 +117,7 @@ pub(super) fn read_address(
                      ocf:systole:Routes with routes=\"PEER dev INTERFACE\"",
                 );
             }
-            _ => builder.note_no_equivalent(
+            _ => builder.note_mistake(
                 &line.at,
                 word.as_str(),
                 "this keyword is not known; remove it",
@@ -162,6 +170,15 @@ pub(super) fn read_route_or_rule(
             _ => words.push(word),
         }
     }
+    let is_mistyped = |word: &&&str| {
+        let ip = word.split('/').next().unwrap_or_default();
+        ip.starts_with(|c: char| c.is_ascii_digit())
+            && ip.matches('.').count() >= 3
+            && ip.parse::<IpAddr>().is_err()
+    };
+    if let Some(word) = words.iter().find(is_mistyped) {
+        return super::note_ignored(line, &format!("{word:?} is not an IP address"), builder);
+    }
     if words.is_empty() {
         return;
     }
@@ -180,4 +197,28 @@ pub(super) fn read_route_or_rule(
     {
         instance.routes.push(route);
     }
+}
+
+/// Reads a block of static addresses, routes or rules.
+pub(super) fn read_statics(
+    item: &Item,
+    host: &mut HostConfig,
+    builder: &mut ImportBuilder,
+) -> Result<(), super::BlockSyntaxError> {
+    let kind = ["routes", "rules"]
+        .into_iter()
+        .find(|it| super::keyword_of(item).ends_with(it));
+    let mut read = Instance::new(&item.at, "");
+    for line in super::block(item)? {
+        read_route_or_rule(line, kind.unwrap_or("addresses"), &mut read, builder);
+    }
+    for it in read
+        .routes
+        .iter_mut()
+        .filter(|it| kind.is_none() && !it.words.contains(" dev "))
+    {
+        it.words += &format!(" dev {}", host.globals.nic.as_deref().unwrap_or("eth0"));
+    }
+    host.statics.extend(read.routes);
+    Ok(())
 }

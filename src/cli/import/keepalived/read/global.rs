@@ -173,7 +173,26 @@ fn read_other_keyword(
     let (at, text) = (&line.at, line.text());
     let globals = &mut host.globals;
     match super::keyword_of(line) {
+        word @ ("startup_script"
+        | "shutdown_script"
+        | "startup_script_timeout"
+        | "shutdown_script_timeout")
+            if host.is_pair =>
+        {
+            let hook = if word.starts_with("startup") {
+                "startup"
+            } else {
+                "shutdown"
+            };
+            match word.ends_with("timeout") {
+                true => globals
+                    .hook_timeouts
+                    .extend(parse_seconds(line, builder).map(|it| (hook, it))),
+                false => drop(globals.hooks.insert(hook, notify::read_fifo_script(line)?)),
+            }
+        }
         "router_id" | "lvs_id" => {
+            globals.router_id = line.words.get(1).cloned();
             builder.note_not_needed(at, text, "node names are set with systole init or join");
         }
         "default_interface" => {

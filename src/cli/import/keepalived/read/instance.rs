@@ -39,9 +39,9 @@ pub(super) fn read_instance(
             builder.note_not_needed(&track.at, track.check.name(), why);
         }
     }
-    // A VRRP speaker follows its interfaces itself.
-    if !host.is_mixed {
-        track::track_used_interfaces(&mut instance);
+    // A virtual MAC interface exists only once its speaker runs, and a speaker needs no other check.
+    if !host.is_mixed || host.is_pair && !instance.vrrp_params.contains_key("vmac") {
+        track::track_used_interfaces(&mut instance, host.is_pair);
     }
     host.instances.push(instance);
     Ok(())
@@ -186,6 +186,14 @@ fn read_instance_line(
 ) -> Result<(), BlockSyntaxError> {
     let word = keyword_of(line);
     let text = line.text();
+    if host.is_mixed && matches!(word, "vrrp_unicast_bind" | "vrrp_unicast_peer") {
+        note_ignored(
+            line,
+            "adverts use multicast unless there is a unicast_peer block",
+            builder,
+        );
+        return Ok(());
+    }
     if read_garp_keyword(line, &mut instance.garp, builder)
         || notify::read_notify_keyword(line, host, &mut instance.notify, builder)?
         || read_speaker_keyword(line, host, &mut instance.vrrp_params, builder)?
@@ -261,6 +269,7 @@ fn read_instance_line(
         }
         "use_vmac" if host.is_mixed => {
             instance.vrrp_params.insert("vmac", "true".to_owned());
+            instance.vrrp_params.extend(line.words.get(1).map(|it| ("vmac_name", it.clone())));
             note_speaker_parameter(line, host, "vmac", NO_VRRP_REASON, builder);
         }
         "vmac_xmit_base" if host.is_mixed => {

@@ -58,6 +58,7 @@ fn new_script(item: &Item, check: TrackedCheck, weight: i32) -> Script {
         reverse: false,
         run: ScriptRunSettings::new(),
         file: None,
+        overwrites: false,
     }
 }
 
@@ -80,7 +81,7 @@ pub(super) fn read_script(
                     let alternative = "without quotes, keepalived runs the script without these arguments, and \
                          so does the imported check: quote the script and its arguments to pass \
                          them";
-                    builder.note_no_equivalent(&line.at, line.words[2..].join(" "), alternative);
+                    builder.note_mistake(&line.at, line.words[2..].join(" "), alternative);
                 }
                 Some("params command")
             }
@@ -316,7 +317,8 @@ pub(super) fn read_track_file(
                 let overwrites = line.words.iter().any(|word| word == "overwrite");
                 let number = line.words.get(1).filter(|word| word.parse::<i32>().is_ok());
                 script.run.first = Some(number.map_or("0", String::as_str).to_owned());
-                if overwrites {
+                script.overwrites = overwrites;
+                if overwrites && !host.is_pair {
                     let alternative = "the file is not modified when a host starts; reset it from \
                          the program that writes it";
                     builder.note_no_equivalent(&line.at, "overwrite", alternative);
@@ -354,8 +356,11 @@ pub(super) fn is_tracking(word: &str) -> bool {
 /// Adds an implicit check for each interface used by the instance, its addresses or its routes, as
 /// keepalived does. A link failure on any of these interfaces is a fault, even if `track_interface`
 /// gives the interface a weight.
-pub(super) fn track_used_interfaces(instance: &mut Instance) {
-    let addresses = instance.addresses.iter().filter(|it| !it.no_track);
+pub(super) fn track_used_interfaces(instance: &mut Instance, has_speaker: bool) {
+    let addresses = instance
+        .addresses
+        .iter()
+        .filter(|it| !it.no_track && !has_speaker);
     let addresses = addresses.filter_map(|it| it.dev.as_deref());
     let routes = instance.routes.iter();
     let routes = routes.filter(|it| it.parameter == "routes" && !it.no_track);
@@ -366,6 +371,10 @@ pub(super) fn track_used_interfaces(instance: &mut Instance) {
     let primary = instance.nic.as_deref();
     for nic in primary.into_iter().chain(addresses).chain(routes) {
         if instance.dont_track_primary && Some(nic) == primary {
+            continue;
+        }
+        // A VRRP speaker follows its own interface itself.
+        if has_speaker && Some(nic) == primary {
             continue;
         }
         let check = TrackedCheck::Link(nic.to_owned());
@@ -431,7 +440,7 @@ pub(super) fn read_tracks(
                 }
                 "reverse" => track.reverse = true,
                 "noreverse" => track.reverse = false,
-                _ => builder.note_no_equivalent(
+                _ => builder.note_mistake(
                     &line.at,
                     word.as_str(),
                     "this keyword is not known to the importer or to keepalived; remove it",

@@ -5,7 +5,11 @@ use crate::import::{ImportResult, PairSettings};
 
 fn import_for(node: &str, conf: &str) -> ImportResult {
     let context = ImportContext {
-        pair: Some(PairSettings { probes: false }),
+        pair: Some(PairSettings {
+            file: "/k.conf",
+            probes: false,
+            has_unit_name: true,
+        }),
         ..default_context()
     };
     let source = keepalived_source(Some(node), "k.conf", conf);
@@ -13,19 +17,22 @@ fn import_for(node: &str, conf: &str) -> ImportResult {
 }
 
 #[test]
-fn checks_change_the_speaker_instead_of_moving_it() {
+fn checks_belong_to_the_pair_process() {
+    assert_eq!(
+        Vec::from_iter(import_for("lb2", BOTH).pair.checks.keys()),
+        ["carrier-eth1", "check-proxy"]
+    );
     let text = text(&import_for("lb2", BOTH));
     for part in [
         "priority=100",
         "pair=true ask=false higher_prio_send_advert=true",
-        "params rule check-proxy eq 0 priority=80",
-        "params rule carrier-eth1 eq 0 fault=",
+        "requires=nothing",
         "failure-timeout=30s",
         "pair-mode=true",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
     }
-    assert!(!text.contains("-if-"), "{text}");
+    assert!(!text.contains("rule"), "{text}");
 }
 
 #[test]
@@ -38,6 +45,6 @@ fn lines_of_other_hosts_are_a_problem_only_if_none_names_this_host() {
 #[test]
 fn notify_scripts_are_searched_in_the_path() {
     let conf = BOTH.replace("/usr/local/bin/came now", "came now");
-    let text = text(&import_for("lb1", &conf));
+    let text = format!("{:?}", import_for("lb1", &conf).pair);
     assert!(text.contains("/usr/bin/env came now"), "{text}");
 }

@@ -130,7 +130,7 @@ fn write_virtual_server(
     Ok(clone)
 }
 
-fn parameters(host: &HostConfig, server: &VirtualServerBlock) -> Params {
+pub(super) fn parameters(host: &HostConfig, server: &VirtualServerBlock) -> Params {
     let mut params = vec![
         ("address", server.frontends.join(", ")),
         ("config", server_text(&server.config)),

@@ -1,11 +1,10 @@
-//! Generates the resources of a failover unit in mixed mode, where some host still runs keepalived,
-//! and in pair mode. The whole cluster acts as one VRRP router through a speaker
+//! Generates the resources of a failover unit in mixed mode, where some host still runs keepalived.
+//! The whole cluster acts as one VRRP router through a speaker
 //! (`ocf:systole:vrrp`), which sets the addresses itself while it is master.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::import::PairSettings;
 use crate::import::draft::ImportBuilder;
 use crate::import::handover::HeldAddress;
 use crate::import::keepalived::merge::Router;
@@ -14,7 +13,7 @@ use crate::import::note::{BlockSyntaxError, SourceLocation};
 
 use super::check::result_attribute;
 use super::params::{Params, format_pairs, format_per_host};
-use super::{FailoverUnit, alert, pair, placement, unique_id, vip};
+use super::{FailoverUnit, alert, placement, unique_id, vip};
 
 /// Suffix of speaker resource names.
 const SPEAKER_SUFFIX: &str = "-vrrp";
@@ -22,34 +21,40 @@ const SPEAKER_SUFFIX: &str = "-vrrp";
 /// Maximum number of weighted checks in a priority; each one doubles the number of parameter sets.
 const MAX_WEIGHTED_CHECKS: usize = 4;
 
+/// Returns the ids of a unit's top-level resource and of its speakers. They differ from those in
+/// non-mixed mode, because a running resource cannot change its agent.
+pub(super) fn resource_ids(
+    unit: &FailoverUnit<'_>,
+    builder: &ImportBuilder,
+) -> (String, Vec<String>) {
+    let name = unique_id(&format!("{}{SPEAKER_SUFFIX}", unit.name), builder);
+    let speakers = unit.routers.iter().map(|router| match unit.routers.len() {
+        1 => name.clone(),
+        _ => unique_id(&format!("{name}-{}", router.first().name), builder),
+    });
+    (name.clone(), speakers.collect())
+}
+
 /// Generates the speakers of a failover unit. Returns the top-level resource name and the speakers'
 /// names.
 pub(super) fn write_speakers(
     unit: &FailoverUnit<'_>,
-    pair: Option<PairSettings>,
+
     written: &mut BTreeSet<HeldAddress>,
     builder: &mut ImportBuilder,
 ) -> Result<(String, Vec<String>), BlockSyntaxError> {
-    // Use a different name than in non-mixed mode, because a running resource cannot change its
-    // agent.
-    let name = unique_id(&format!("{}{SPEAKER_SUFFIX}", unit.name), builder);
-    let mut speakers: Vec<(&Router<'_>, String)> = Vec::new();
-    for router in &unit.routers {
-        let speaker = match unit.routers.len() {
-            1 => name.clone(),
-            _ => unique_id(&format!("{name}-{}", router.first().name), builder),
-        };
-        speakers.push((router, speaker));
-    }
-    let all: Vec<String> = speakers
+    let (name, all) = resource_ids(unit, builder);
+    let speakers: Vec<_> = unit
+        .routers
         .iter()
-        .map(|(_, speaker)| speaker.clone())
+        .copied()
+        .zip(all.iter().cloned())
         .collect();
     // The speaker handles preemption by other routers; among cluster nodes, the scores decide.
     let stickiness = placement::stickiness(unit, builder);
     for (router, speaker) in &speakers {
         for (host, it) in &router.per_host {
-            note_unsupported_settings(host, it, pair.is_some(), builder);
+            note_unsupported_settings(host, it, builder);
         }
         for (address, per_host) in vip::distinct_addresses(router) {
             let ip = address.ip;
@@ -76,15 +81,11 @@ pub(super) fn write_speakers(
                     params.push(("together", together.join(" ")));
                 }
                 params.extend(notify_params(unit, host, it, is_last, builder));
-                if let Some(settings) = pair {
-                    pair::add_speaker_params(settings, &mut params);
-                }
                 (host.name.as_str(), params)
             })
             .collect();
-        let faults = pair.map(|_| pair::fault_params(unit)).unwrap_or_default();
         let body = format!(
-            "ocf:systole:vrrp {}{degraded_params}{faults}",
+            "ocf:systole:vrrp {}{degraded_params}",
             format_per_host(&params)
         );
         let stickiness_meta = match all.len() {
@@ -202,7 +203,7 @@ fn cluster_priority(router: &Router<'_>) -> i32 {
 }
 
 /// Returns the speaker parameters for one host.
-fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
+pub(super) fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
     let addresses = |excluded: bool| {
         let all = it.addresses.iter();
         let wanted = all.filter(|address| address.is_excluded == excluded);
@@ -216,6 +217,10 @@ fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
     add("addresses", addresses(false));
     add("excluded", addresses(true));
     add("priority", Some(priority.to_string()));
+    add(
+        "dont_track_primary",
+        it.dont_track_primary.then(|| "true".to_owned()),
+    );
     if it.is_nopreempt() {
         add("preempt", Some("false".to_owned()));
     }
@@ -275,6 +280,14 @@ fn format_address(address: &Address, it: &Instance) -> String {
     if let (Some(label), Some(nic)) = (&address.label, address.dev.as_ref().or(it.nic.as_ref())) {
         words.push_str(&format!(" label {nic}:{label}"));
     }
+    words.extend(address.broadcast.iter().map(|it| format!(" brd {it}")));
+    words.extend(
+        address
+            .preferred_lft
+            .iter()
+            .map(|it| format!(" preferred_lft {it}")),
+    );
+    words.extend(address.noprefixroute.then_some(" noprefixroute"));
     if address.no_track && address.dev.is_some() {
         words.push_str(" no_track");
     }
@@ -282,10 +295,10 @@ fn format_address(address: &Address, it: &Instance) -> String {
 }
 
 /// Reports settings that a speaker does not support, and required settings that are missing.
-fn note_unsupported_settings(
+pub(super) fn note_unsupported_settings(
     host: &HostConfig,
     it: &Instance,
-    is_pair: bool,
+
     builder: &mut ImportBuilder,
 ) {
     for (is_missing, what, hint) in [
@@ -313,39 +326,16 @@ fn note_unsupported_settings(
              password";
         builder.note_not_needed(&it.at, "authentication", why);
     }
-    for address in &it.addresses {
-        let more = [
-            (address.broadcast.is_some(), "brd"),
-            (address.noprefixroute, "noprefixroute"),
-            (address.dad, "-nodad"),
-            (address.preferred_lft.is_some(), "preferred_lft"),
-        ];
-        for (_, word) in more.iter().filter(|(has, _)| *has) {
-            let text = match is_pair {
-                true => "the VRRP speaker ignores this flag; a cluster with a witness supports it",
-                false => {
-                    "the VRRP speaker ignores this flag; it takes effect when you import \
-                     again without --mixed"
-                }
-            };
-            builder.note_no_equivalent(&address.at, *word, text);
-        }
+    for address in it.addresses.iter().filter(|it| it.dad) {
+        builder.note_no_equivalent(
+            &address.at,
+            "-nodad",
+            "the VRRP speaker ignores this flag; it takes effect in a cluster without VRRP",
+        );
     }
-    if is_pair && it.dont_track_primary {
-        let text = "the VRRP speaker releases the addresses while its interface is down";
-        builder.note_warning(&it.at, "dont_track_primary", text);
-    }
-    if let Some(namespace) = &host.globals.namespace {
-        let text = match is_pair {
-            true => {
-                "the VRRP speaker runs in the daemon's network namespace; a cluster with a \
-                 witness supports other namespaces"
-            }
-            false => {
-                "the VRRP speaker runs in the daemon's network namespace: stop keepalived \
-                 first, then import without --mixed"
-            }
-        };
+    if let Some(namespace) = host.globals.namespace.as_ref().filter(|_| !host.is_pair) {
+        let text = "the VRRP speaker runs in the daemon's network namespace: stop keepalived \
+             first, then import without --mixed";
         builder.note_no_equivalent(&it.at, format!("net_namespace {namespace}"), text);
     }
 }

@@ -297,7 +297,7 @@ pub(super) fn routes_resource_body<'m>(
 }
 
 /// Formats a route. A route without a gateway or device uses the interface of its instance.
-fn format_route(route: &RouteOrRule, instance: &Instance) -> String {
+pub(super) fn format_route(route: &RouteOrRule, instance: &Instance) -> String {
     let is_next_hop_keyword = |word: &str| {
         matches!(
             word,

@@ -1,4 +1,4 @@
-//! Publishes virtual server status as node attributes through `attrd_updater`. Updates are retried
+//! Publishes  node attributes through `attrd_updater`. Updates are retried
 //! while the daemon is down.
 
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::Env;
 use crate::process::{self, ProcessExit, ProcessSpec};
 
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -20,10 +21,10 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 const SHUTDOWN_RETRIES: u32 = 5;
 
 /// Attribute values by name; `None` deletes the attribute.
-pub(super) type Attributes = BTreeMap<String, Option<String>>;
+pub(crate) type Attributes = BTreeMap<String, Option<String>>;
 
 /// Publishes changes. Returns once the sender is dropped and all updates are sent.
-pub(super) async fn run(mut desired: watch::Receiver<Attributes>, _busy: Arc<()>) {
+pub(crate) async fn run(env: Env, mut desired: watch::Receiver<Attributes>, _busy: Arc<()>) {
     let mut published = Attributes::new();
     let mut retries = 0;
     let mut refresh = Instant::now() + REFRESH_INTERVAL;
@@ -46,7 +47,7 @@ pub(super) async fn run(mut desired: watch::Receiver<Attributes>, _busy: Arc<()>
                 return;
             }
             let _ = tokio::time::timeout_at(refresh, desired.changed()).await;
-        } else if send_updates(&updates).await {
+        } else if send_updates(&env, &updates).await {
             published.extend(updates);
         } else {
             retries += u32::from(is_closed);
@@ -60,14 +61,17 @@ pub(super) async fn run(mut desired: watch::Receiver<Attributes>, _busy: Arc<()>
 
 /// Sends all updates in one invocation of `attrd_updater`, because each process spawn delays the
 /// health checks.
-async fn send_updates(updates: &Attributes) -> bool {
-    let Some(program) = find_attrd_updater() else {
+pub(crate) async fn send_updates(env: &Env, updates: &Attributes) -> bool {
+    let Some(program) = find_attrd_updater(env) else {
         return false;
     };
     let mut spec = ProcessSpec::new(program)
         .arg("--lines")
         .timeout(UPDATE_TIMEOUT);
-    spec.env = std::env::vars_os().collect();
+    spec.env = env
+        .iter()
+        .map(|(name, value)| (name.into(), value.into()))
+        .collect();
     spec.stdin = Some(format_updates(updates).into_bytes());
     process::run(spec, std::future::pending()).await.how == ProcessExit::Exited(0)
 }
@@ -84,8 +88,8 @@ fn format_updates(updates: &Attributes) -> String {
     first.into_iter().chain(rest).map(line).collect()
 }
 
-fn find_attrd_updater() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
+fn find_attrd_updater(env: &Env) -> Option<PathBuf> {
+    let path = env.get("PATH")?;
     std::env::split_paths(&path)
         .map(|dir| dir.join("attrd_updater"))
         .find(|program| program.exists())

@@ -1,0 +1,301 @@
+//! `keepalived` and `systole keepalived`: the pair process with keepalived's command line.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Parser};
+use systole_host::pair::{self, JSON_SIGNAL, Loaded, LogSettings, Setup, log};
+use systole_host::pair_control::{self, PID_FILE, SavedOptions, run_dir};
+
+use super::file::{self, DEFAULT_FILE};
+use super::{block_on, reload};
+use crate::cmd::import::hostname;
+use crate::failure::Failure;
+use crate::import::ImportResult;
+use crate::rpc::Paths;
+use crate::terms::CrmExit;
+
+/// keepalived's exit statuses.
+const EXIT_CONFIG: u8 = 2;
+const EXIT_TEST_FAILED: u8 = 5;
+const EXIT_NO_FILE: u8 = 6;
+
+/// Run this host's keepalived.conf, with keepalived's options and signals
+#[derive(Debug, Parser)]
+#[command(
+    name = "keepalived",
+    args_override_self = true,
+    after_help = "Examples:\n  systole keepalived --config-test\n  systole keepalived --dont-fork --log-console"
+)]
+pub struct KeepalivedArgs {
+    /// The configuration. Default: that of `systole pair`, or /etc/keepalived/keepalived.conf
+    #[arg(short = 'f', long, value_name = "FILE")]
+    use_file: Option<PathBuf>,
+    /// The id that selects the file's @ID lines. Default: the host name
+    #[arg(short = 'i', long, value_name = "ID")]
+    config_id: Option<String>,
+    /// Only check the file, and list its problems on standard error or in LOG
+    #[arg(short = 't', long, value_name = "LOG", num_args = 0..=1, require_equals = true)]
+    config_test: Option<Option<PathBuf>>,
+    /// Have the running process read its file again, and fail if it refuses
+    #[arg(long)]
+    reload: bool,
+    /// Stay in the foreground
+    #[arg(short = 'n', long)]
+    dont_fork: bool,
+    /// Run only the VRRP instances
+    #[arg(short = 'P', long)]
+    vrrp: bool,
+    /// Run only the virtual servers
+    #[arg(short = 'C', long)]
+    check: bool,
+    /// Also log to standard error
+    #[arg(short = 'l', long)]
+    log_console: bool,
+    /// Do not log to syslog
+    #[arg(short = 'G', long)]
+    no_syslog: bool,
+    /// The syslog facility: 0 to 7, local0 to local7, user or daemon
+    #[arg(short = 'S', long, value_name = "FACILITY", default_value = "daemon", value_parser = parse_facility)]
+    log_facility: u8,
+    /// The PID file
+    #[arg(short = 'p', long, value_name = "FILE", default_value = PID_FILE)]
+    pid: PathBuf,
+    /// A second PID file
+    #[arg(short = 'r', long = "vrrp_pid", value_name = "FILE")]
+    vrrp_pid: Option<PathBuf>,
+    /// Run in this network namespace
+    #[arg(short = 's', long, value_name = "NAME")]
+    namespace: Option<String>,
+    /// Print the number of a signal
+    #[arg(long, value_name = "NAME", value_parser = ["STOP", "RELOAD", "DATA", "STATS", "JSON"])]
+    signum: Option<String>,
+    /// Print the version
+    #[arg(short = 'v', long)]
+    version: bool,
+    /// Exit with 0 if the process could start.
+    #[arg(long, hide = true)]
+    load_only: bool,
+    #[command(flatten)]
+    others: OtherOptions,
+}
+
+// keepalived's options that have no effect here.
+#[derive(Debug, Args)]
+struct OtherOptions {
+    #[arg(short = 'D', long = "log-detail", hide = true, short_aliases = ['d', 'R', 'X', 'B', 'm', 'a'])]
+    #[arg(aliases = ["dump-conf", "dont-respawn", "release-vips", "no_bfd", "core-dump", "address-monitoring", "all"])]
+    needless: bool,
+    #[arg(
+        short = 'c',
+        long = "checkers_pid",
+        hide = true,
+        short_alias = 'b',
+        alias = "bfd_pid"
+    )]
+    pid_file: Option<String>,
+    #[arg(short = 'x', long = "snmp", hide = true, short_aliases = ['V', 'I'], aliases = ["dont-release-vrrp", "dont-release-ipvs"])]
+    unsupported: bool,
+}
+
+fn parse_facility(text: &str) -> Result<u8, &'static str> {
+    match (text, text.trim_start_matches("local").parse::<u8>()) {
+        ("user", _) => Ok(1),
+        ("daemon", _) => Ok(3),
+        (_, Ok(number @ 0..=7)) => Ok(16 + number),
+        _ => Err("use 0 to 7, local0 to local7, user or daemon"),
+    }
+}
+
+/// Runs the command and returns its exit status, if the binary was invoked as it.
+pub fn called_as(args: &[String]) -> Option<u8> {
+    let is_program = Path::new(args.first()?).ends_with("keepalived");
+    let words = if is_program {
+        args
+    } else {
+        args.get(1..)
+            .filter(|it| it.first().is_some_and(|it| it == "keepalived"))?
+    };
+    let result = KeepalivedArgs::parse_from(words).run(&words[1..]);
+    Some(result.map_or_else(
+        |(exit, why)| {
+            log(&why);
+            let _ = writeln!(std::io::stderr(), "{why}");
+            exit
+        },
+        |()| 0,
+    ))
+}
+
+fn describe(failure: &Failure) -> String {
+    failure
+        .help
+        .iter()
+        .fold(failure.message.clone(), |text, help| {
+            format!("{text}; {help}")
+        })
+}
+
+impl KeepalivedArgs {
+    fn run(&self, words: &[String]) -> Result<(), (u8, String)> {
+        let (dir, failed) = (run_dir(&self.pid), |it: Failure| (1, describe(&it)));
+        if self.version {
+            return Err((
+                0,
+                format!(
+                    "Keepalived v2.2.7 compatible (Systole {})",
+                    env!("CARGO_PKG_VERSION")
+                ),
+            ));
+        }
+        if let Some(name) = &self.signum {
+            let known = [("STOP", 15), ("RELOAD", 1), ("DATA", 10), ("STATS", 12)]
+                .into_iter()
+                .find(|it| it.0 == name);
+            return writeln!(
+                std::io::stdout(),
+                "{}",
+                known.map_or(JSON_SIGNAL, |it| it.1)
+            )
+            .map_err(|it| failed(it.into()));
+        }
+        if let Some(output) = &self.config_test {
+            return self.test(output.as_deref());
+        }
+        if self.reload {
+            return reload(&dir).map_err(failed);
+        }
+        if self.dont_fork && !self.load_only {
+            LogSettings {
+                facility: (!self.no_syslog).then_some(self.log_facility),
+                console: self.log_console,
+            }
+            .install();
+        }
+        if self.others.unsupported {
+            log(
+                "--snmp, --dont-release-vrrp and --dont-release-ipvs are not supported, and have no effect",
+            );
+        }
+        let mut known = None;
+        let first = self
+            .load(&mut known)
+            .map_err(|why| (self.exit_unless_missing(EXIT_CONFIG), why))?;
+        if self.load_only {
+            return Ok(());
+        }
+        if pair_control::is_running(&dir) || super::keepalived::runs_with(&self.pid) {
+            return Err((0, "daemon is already running".to_owned()));
+        }
+        if !self.dont_fork {
+            return block_on(pair_control::spawn(&dir, words, None))
+                .map_err(failed)?
+                .map_err(|why| (1, why));
+        }
+        let paths = Paths::from_env();
+        let setup = Setup {
+            pid_files: [&self.pid]
+                .into_iter()
+                .chain(&self.vrrp_pid)
+                .cloned()
+                .collect(),
+            agent_state: paths.agent_state(),
+            data: paths.data,
+        };
+        pair::run(&setup, first, &mut || self.load(&mut known)).map_err(|it| failed(it.into()))
+    }
+
+    /// Returns the options, and whether they are those of `systole pair`.
+    fn options(&self) -> (SavedOptions, bool) {
+        let applies = |it: &SavedOptions| {
+            self.pid == Path::new(PID_FILE)
+                && self
+                    .use_file
+                    .as_ref()
+                    .is_none_or(|own| own == Path::new(&it.file))
+        };
+        let saved = SavedOptions::load(&Paths::from_env().data).filter(applies);
+        let is_saved = saved.is_some();
+        // Nobody was asked whether the network answers ARP for every address.
+        let mut options = saved.unwrap_or_else(|| SavedOptions {
+            file: self
+                .use_file
+                .as_ref()
+                .map_or(DEFAULT_FILE.into(), |it| it.display().to_string()),
+            no_probe: true,
+            ..SavedOptions::default()
+        });
+        options.config_id = self.config_id.clone().or(options.config_id);
+        (options, is_saved)
+    }
+
+    fn exit_unless_missing(&self, exit: u8) -> u8 {
+        if Path::new(&self.options().0.file).exists() {
+            exit
+        } else {
+            EXIT_NO_FILE
+        }
+    }
+
+    /// Reads the file. Mistakes that are not `known` from the running configuration make a reload fail.
+    fn load(&self, known: &mut Option<Vec<String>>) -> Result<Loaded, String> {
+        let (options, is_observed) = self.options();
+        let imported = read(&options).map_err(|it| describe(&it))?;
+        let is_new = |key| {
+            known.as_ref().is_some_and(|it| !it.contains(&key)) && !options.accepted.contains(&key)
+        };
+        if let Some(note) =
+            file::problems(&imported).find(|it| it.verdict.is_mistake() && is_new(file::key(it)))
+        {
+            return Err(note.to_string());
+        }
+        *known = Some(
+            file::problems(&imported)
+                .inspect(|it| log(&it.to_string()))
+                .map(file::key)
+                .collect(),
+        );
+        let mut config = imported.pair;
+        config.namespace = self.namespace.clone().or(config.namespace);
+        match (self.vrrp, self.check) {
+            (true, false) => config.servers.clear(),
+            (false, true) => config.instances.clear(),
+            _ => {}
+        }
+        Ok(Loaded {
+            config,
+            is_observed,
+        })
+    }
+
+    fn test(&self, output: Option<&Path>) -> Result<(), (u8, String)> {
+        let lines: Vec<String> = match read(&self.options().0) {
+            Ok(imported) => file::problems(&imported).map(ToString::to_string).collect(),
+            Err(failure) => vec![describe(&failure)],
+        };
+        if let Some(path) = output {
+            let text: String = lines.iter().flat_map(|it| [it, "\n"]).collect();
+            std::fs::write(path, text)
+                .map_err(|error| (1, format!("failed to write {}: {error}", path.display())))?;
+        }
+        match lines.is_empty() {
+            true => Ok(()),
+            false => Err((self.exit_unless_missing(EXIT_TEST_FAILED), lines.join("\n"))),
+        }
+    }
+}
+
+fn read(options: &SavedOptions) -> Result<ImportResult, Failure> {
+    let imported = file::read(options, &hostname(), None)?;
+    file::check(&imported)?;
+    if imported.pair.instances.is_empty() && imported.pair.servers.is_empty() {
+        return Err(Failure::new(
+            CrmExit::DATA,
+            format!(
+                "{} defines no vrrp_instance or virtual_server for this host",
+                options.file
+            ),
+        ));
+    }
+    Ok(imported)
+}

@@ -1,0 +1,98 @@
+//! Keeps the virtual servers of the balancer process equal to those of the file.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::sync::watch;
+
+use super::log::log;
+use crate::ocf::Env;
+use crate::process::{self, ProcessExit, ProcessSpec};
+use crate::terms::OcfExit;
+
+const MONITOR_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Parameters by resource id.
+pub(super) type Servers = BTreeMap<String, Env>;
+
+/// Returns the environment of an agent's action.
+pub(super) fn agent_env(base: &Env, id: &str, params: &Env) -> Env {
+    let mut env = base.clone();
+    env.insert("OCF_RESOURCE_INSTANCE".into(), id.into());
+    env.extend(
+        params
+            .iter()
+            .map(|(name, value)| (format!("OCF_RESKEY_{name}"), value.clone())),
+    );
+    env
+}
+
+/// Runs until the sender is dropped. The file `list` tells the next process what this one has started.
+pub(super) async fn run(base: Env, list: PathBuf, mut changes: watch::Receiver<Servers>) {
+    let mut known: Servers = std::fs::read(&list)
+        .ok()
+        .and_then(|it| serde_json::from_slice(&it).ok())
+        .unwrap_or_default();
+    let mut errors = BTreeMap::new();
+    loop {
+        let wanted = changes.borrow_and_update().clone();
+        let obsolete = |id: &str, old: &Env| {
+            wanted.get(id).is_none_or(|new| {
+                ["address", "network_namespace"]
+                    .iter()
+                    .any(|it| new.get(*it) != old.get(*it))
+            })
+        };
+        let stops = known
+            .iter()
+            .filter(|it| obsolete(it.0, it.1))
+            .map(|(id, it)| act("stop", &base, id, it));
+        let mut failed: BTreeMap<_, _> = join_all(stops).await.into_iter().flatten().collect();
+        let others = wanted.iter().map(|(id, it)| {
+            let is_current = known.get(id) == Some(it) && !errors.contains_key(id);
+            act(if is_current { "monitor" } else { "start" }, &base, id, it)
+        });
+        failed.extend(join_all(others).await.into_iter().flatten());
+        if known != wanted {
+            known.retain(|id, _| failed.contains_key(id));
+            known.extend(wanted);
+            let _ = std::fs::write(&list, serde_json::to_vec(&known).unwrap_or_default());
+        }
+        for (id, why) in failed.iter().filter(|it| errors.get(it.0) != Some(it.1)) {
+            log(&format!("virtual server {id}: {why}"));
+        }
+        errors = failed;
+        if let Ok(Err(_)) = tokio::time::timeout(MONITOR_INTERVAL, changes.changed()).await {
+            return;
+        }
+    }
+}
+
+/// Returns the id and the reason if the action fails.
+async fn act(action: &str, base: &Env, id: &str, params: &Env) -> Option<(String, String)> {
+    let env = agent_env(base, id, params);
+    let why = match crate::balance::run_in_process(action, &env).await {
+        Some(Ok(OcfExit::OK)) => return None,
+        Some(Ok(_)) => "it is not running".to_owned(),
+        Some(Err(error)) => error.reason,
+        None => {
+            let mut spec = ProcessSpec::new("/proc/self/exe")
+                .arg("agent")
+                .arg("VirtualServer")
+                .arg(action);
+            spec.env = env
+                .iter()
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect();
+            let output = process::run(
+                spec.timeout(Duration::from_secs(20)),
+                std::future::pending(),
+            )
+            .await;
+            (output.how != ProcessExit::Exited(0)).then(|| output.stderr.text())?
+        }
+    };
+    Some((id.to_owned(), why))
+}
