@@ -11,6 +11,7 @@ use crate::clock;
 use crate::counts::{MetricFamily, MetricKind};
 use crate::rpc::{ClusterStatus, PathState};
 use systole_admin::analysis::degraded::degraded_nodes;
+use systole_admin::analysis::pair::{self, PairProblem};
 use systole_admin::analysis::readiness::current_faults;
 use systole_admin::analysis::service::services;
 use systole_admin::ops::facts::facts_of;
@@ -82,7 +83,20 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
     )
     .with(&[("lifetime", "limited")], limited as f64)
     .with(&[("lifetime", "forever")], (moves.len() - limited) as f64);
-    let mut families = vec![states, protection, degraded, readiness, devices, moves];
+    let mut pair = MetricFamily::gauge(
+        "systole_pair_problems",
+        "Number of problems of this host of a pair, by kind.",
+    );
+    let problems = pair::problems(cib, &facts);
+    for kind in PairProblem::KINDS {
+        pair.add(
+            &[("kind", kind)],
+            problems.iter().filter(|it| it.kind == kind).count() as f64,
+        );
+    }
+    let mut families = vec![
+        states, protection, degraded, readiness, pair, devices, moves,
+    ];
     families.extend(load_balancer_metrics::build_families(
         &show::service_states::LoadBalancerStates::all(&facts),
     ));

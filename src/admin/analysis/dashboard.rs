@@ -166,6 +166,8 @@ pub struct ClusterDashboard {
     pub nodes: Vec<NodeRow>,
     /// Problems that need an operator's attention.
     pub troubles: Vec<ClusterProblem>,
+    /// In pair mode, the role and the peer of each instance.
+    pub pair_roles: Option<Vec<String>>,
     /// Name of the DC, if there is one.
     pub dc: Option<String>,
     /// Number of voters present, and the total number of voters.
@@ -188,6 +190,7 @@ impl ClusterDashboard {
             nodes: nodes
                 .map(|node| build_node_row(&facts, *node, &protections))
                 .collect(),
+            pair_roles: super::pair::roles(cib, &facts),
             troubles: find_problems(cib, &facts, cluster),
             dc: coordinator(cib, &facts, cluster).map(|(name, _)| name),
             votes: VoterAvailability::from_status(cluster, &facts).online_and_total(),

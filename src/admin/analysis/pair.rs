@@ -3,13 +3,15 @@
 
 use std::fmt;
 
+use systole_host::pair_control::{FILE_ATTRIBUTE, PEER_ATTRIBUTE};
+
 use crate::cib::Cib;
 use crate::cib::config::{nvset, options};
 use crate::policy::facts::Facts;
 use crate::raft::Member;
 use crate::show::virtual_server::{format_speaker_status, is_speaker, speaker_statuses};
 use crate::terms::text;
-use crate::vrrp;
+
 use crate::xml::Element;
 
 /// The cluster option that enables the mode.
@@ -219,20 +221,79 @@ pub fn check_change(before: &Cib, after: &Cib, membership: Membership) -> Result
     }
 }
 
-/// Checks the parameters of all VRRP speakers.
-///
-/// # Errors
-/// Names the first invalid speaker and its parameter.
-pub fn check_speakers(facts: &Facts) -> Result<(), String> {
-    for rsc in facts.rscs.indexes() {
-        let it = &facts.rscs[rsc];
-        if is_speaker(it) && !it.flags.removed {
-            let parameters = facts.params(rsc, None);
-            let checked = vrrp::check_parameters(parameters.iter());
-            checked.map_err(|reason| format!("{}: {reason}", it.xml_id))?;
+/// Something that keeps a pair from failing over as its file says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PairProblem {
+    /// One of [`Self::KINDS`].
+    pub kind: &'static str,
+    /// The resource, or the node for a problem of the file.
+    pub object: String,
+    /// A sentence.
+    pub text: String,
+    /// The next step.
+    pub command: String,
+}
+
+impl PairProblem {
+    /// This host cannot be master; the other one cannot; the file is not in effect.
+    pub const KINDS: [&str; 3] = ["pair-impaired", "pair-peer", "pair-file"];
+}
+
+/// Returns the problems of one host of a pair.
+pub fn problems(cib: &Cib, facts: &Facts) -> Vec<PairProblem> {
+    let mut found = Vec::new();
+    let Some(node) = facts
+        .nodes
+        .iter()
+        .find(|it| it.online)
+        .filter(|_| is_enabled(cib))
+    else {
+        return found;
+    };
+    let [impaired, peer, file] = PairProblem::KINDS;
+    let mut add = |kind, object: &str, text, command| {
+        found.push(PairProblem {
+            kind,
+            object: object.into(),
+            text,
+            command,
+        })
+    };
+    for (id, election) in elections(facts) {
+        if let Election::Impaired(status) = election {
+            add(
+                impaired,
+                &id,
+                format!("{id} cannot become master: {status}"),
+                format!("crm explain {id}"),
+            );
+        } else if let Some(text) = node.attributes.get(&format!("{PEER_ATTRIBUTE}{id}")) {
+            add(
+                peer,
+                &id,
+                format!("{id}: {text}"),
+                "crm status      (on that host)".into(),
+            );
         }
     }
-    Ok(())
+    if let Some(text) = node.attributes.get(FILE_ATTRIBUTE) {
+        add(
+            file,
+            node.name.as_str(),
+            text.into(),
+            "systole pair --check".into(),
+        );
+    }
+    found
+}
+
+/// Returns a sentence on the role of each working instance, or `None` outside pair mode.
+pub fn roles(cib: &Cib, facts: &Facts) -> Option<Vec<String>> {
+    let role = |(id, election)| match election {
+        Election::Decided(status) => Some(format!("{id}: {status}.")),
+        _ => None,
+    };
+    is_enabled(cib).then(|| elections(facts).into_iter().filter_map(role).collect())
 }
 
 /// The progress of a VRRP speaker's election.

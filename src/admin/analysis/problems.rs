@@ -120,6 +120,24 @@ pub fn find_problems(
             slow_operation_problem(facts, rsc).or_else(|| leftover_problem(facts, rsc))
         }));
     }
+    found.extend(
+        super::pair::problems(cib, facts)
+            .into_iter()
+            .map(|it| ClusterProblem {
+                what: format!(
+                    "{} {}",
+                    if facts.rsc_by_id(&it.object).is_some() {
+                        "resource"
+                    } else {
+                        "node"
+                    },
+                    it.object
+                ),
+                why: it.text,
+                is_sentence: true,
+                look: it.command,
+            }),
+    );
     let overlaps = IncidentKind::MultipleActive.recorded(cib.status());
     found.extend(
         overlaps

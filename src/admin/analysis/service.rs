@@ -15,6 +15,7 @@ use crate::rpc::ClusterStatus;
 use crate::terms::{Role, Verb};
 use crate::xml::Element;
 
+use super::pair::{self, Election};
 use super::problems::is_target_stopped;
 
 /// The state of a service, from the worst to the least urgent.
@@ -101,6 +102,11 @@ pub type Services = BTreeMap<String, Service>;
 /// current.
 pub fn services(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Services {
     let waiting = resources_without_ticket(cib, facts);
+    let elections = if pair::is_enabled(cib) {
+        pair::elections(facts)
+    } else {
+        Vec::new()
+    };
     let mut instances: BTreeMap<&str, Vec<RscIdx>> = BTreeMap::new();
     for (id, rsc) in service_instances(facts) {
         instances.entry(id).or_default().push(rsc);
@@ -109,6 +115,13 @@ pub fn services(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Se
         let mut service = evaluate(facts, id, &instances, &waiting);
         if let Some(cluster) = cluster.filter(|cluster| !cluster.quorate) {
             limit_to_local_node(&mut service, cluster);
+        }
+        if service.state == ServiceState::Running
+            && elections
+                .iter()
+                .any(|it| it.0 == id && matches!(it.1, Election::Impaired(_)))
+        {
+            (service.state, service.available_on) = (ServiceState::Failed, Vec::new());
         }
         let mut suspended = cluster
             .and_then(|it| it.more["suspended"].as_array())

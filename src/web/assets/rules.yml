@@ -71,6 +71,13 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has found a fault that may prevent a failover'
           runbook: 'crm doctor names the cause and the remedy'
+      - alert: SystolePairImpaired
+        expr: systole_pair_problems > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'the pair of {{ $labels.instance }} may not fail over'
+          runbook: 'crm status on that host names the cause'
       - alert: SystoleNextLossHurts
         expr: min by (job, resource) (systole_survives_one_loss) == 0
         for: 15m

@@ -160,14 +160,24 @@ pub(super) fn choose_headline(
     let all = with_warning.map_or(all, |row| {
         locale.service_warning_headline(&row.id, &row.state)
     });
-    let Some(forecast) = forecast else {
-        let pending = SourcedText::Localized(locale.computing_failure_forecast().to_owned());
+    let Some(forecast) = forecast.filter(|_| dashboard.pair_roles.is_none()) else {
+        let details = match &dashboard.pair_roles {
+            Some(roles) => roles
+                .iter()
+                .take(MAX_HEADLINE_NAMES)
+                .cloned()
+                .map(SourcedText::Crm)
+                .collect(),
+            None => vec![SourcedText::Localized(
+                locale.computing_failure_forecast().to_owned(),
+            )],
+        };
         let style = if dashboard.troubles.is_empty() {
             DashboardHealth::Ok
         } else {
             DashboardHealth::Warn
         };
-        return headline(style.into(), all, vec![pending], 0);
+        return headline(style.into(), all, details, 0);
     };
     let impacts = forecast.iter().map(|it| {
         let lost: BTreeSet<&str> = it.lost_resources().collect();

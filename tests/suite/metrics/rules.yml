@@ -358,3 +358,18 @@ tests:
       exp_annotations:
         summary: 'h2 has found a fault that may prevent a failover'
         runbook: 'crm doctor names the cause and the remedy'
+- interval: 1m
+  input_series:
+  - series: 'systole_pair_problems{job="web",instance="h1:9664",kind="pair-peer"}'
+    values: '0x5 1x20'
+  alert_rule_test:
+  - eval_time: 7m
+    alertname: SystolePairImpaired
+    exp_alerts: []
+  - eval_time: 9m
+    alertname: SystolePairImpaired
+    exp_alerts:
+    - exp_labels: {job: 'web', instance: 'h1:9664', kind: 'pair-peer', severity: 'ticket'}
+      exp_annotations:
+        summary: 'the pair of h1:9664 may not fail over'
+        runbook: 'crm status on that host names the cause'

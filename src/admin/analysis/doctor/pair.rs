@@ -2,7 +2,7 @@
 
 use super::config::cluster_node_names;
 use super::{DoctorInput, Finding, Severity};
-use crate::analysis::pair::{self, Election};
+use crate::analysis::pair;
 
 /// Returns all findings of this module.
 pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
@@ -39,17 +39,17 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
             object: resource.id,
         });
     }
-    for (id, election) in pair::elections(input.facts) {
-        if let Election::Impaired(status) = election {
-            found.push(Finding {
+    found.extend(
+        pair::problems(input.cib, input.facts)
+            .into_iter()
+            .map(|it| Finding {
                 severity: Severity::Warning,
-                kind: "pair-impaired",
-                what: format!("{id} cannot become master: {status}"),
-                why: "The addresses are unavailable unless the other host has them.",
-                command: format!("crm explain {id}"),
-                object: id,
-            });
-        }
-    }
+                kind: it.kind,
+                what: it.text,
+                command: it.command,
+                object: it.object,
+                why: "The addresses are safe only while both hosts can serve them alike.",
+            }),
+    );
     found
 }

@@ -37,6 +37,10 @@ pub fn drill_each_node(
     cib: &Cib,
     cluster: Option<&ClusterStatus>,
 ) -> Result<Vec<DrillResult>, simulate::Error> {
+    // The host that would take over is not in this cluster.
+    if crate::analysis::pair::is_enabled(cib) {
+        return Ok(Vec::new());
+    }
     let facts = facts_of(cib);
     let input = clock::input_at(clock::wall_s());
     let failures = single_node_scenarios(&facts, &VoterAvailability::from_status(cluster, &facts));
