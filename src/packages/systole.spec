@@ -5,7 +5,7 @@ Summary: High-availability cluster resource manager
 License: %{systole_licence}
 Group: System Environment/Daemons
 # The units reload with /bin/kill. Dependencies on libraries and interpreters are detected.
-Requires: util-linux, procps-ng
+Requires: util-linux, procps-ng, iproute
 Requires(post): shadow-utils, coreutils
 AutoProv: no
 %global __requires_exclude_from ^/usr/share/doc/
@@ -31,6 +31,17 @@ AutoReqProv: no
 Provides crm_mon, cibadmin, crm_resource and other tools as links to systole,
 so that scripts, resource agents, crmsh and pcs work with a Systole cluster.
 
+%package keepalived
+Summary: keepalived's command and unit name for Systole
+Requires: systole >= %{systole_version}
+Provides: keepalived = 2.2.7
+Conflicts: keepalived
+AutoReqProv: no
+
+%description keepalived
+Provides the command keepalived and the unit keepalived.service, so that
+scripts, monitoring and configuration management work with a Systole pair.
+
 %install
 cp -a %{systole_root}/. %{buildroot}
 
@@ -38,7 +49,8 @@ cp -a %{systole_root}/. %{buildroot}
 %defattr(-,root,root)
 /usr/sbin/systole
 /usr/sbin/fence_hook
-/usr/lib/systemd/system/*
+/usr/lib/systemd/system/systole*
+/usr/lib/systemd/system/libpod*
 /usr/lib/ocf/resource.d/systole
 /usr/lib/sysusers.d/systole.conf
 /usr/lib/tmpfiles.d/systole.conf
@@ -71,6 +83,14 @@ cp -a %{systole_root}/. %{buildroot}
 /usr/share/man/man8/pacemaker*
 /usr/share/man/man8/stonith_admin*
 %doc /usr/share/doc/systole-pacemaker-tools
+
+%files keepalived
+%defattr(-,root,root)
+%dir /etc/keepalived
+/usr/sbin/keepalived
+/usr/lib/systemd/system/keepalived.service
+/usr/share/man/man8/keepalived*
+%doc /usr/share/doc/systole-keepalived
 
 %post
 . steps
