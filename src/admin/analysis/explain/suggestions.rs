@@ -686,7 +686,7 @@ fn build_suggestion(
                         "only if fencing has not begun and the failure is repaired"
                     }
                     _ if why.contains(cause_text::NOT_INSTALLED_MARKER) => {
-                        "only after the missing software is installed"
+                        "only after the software and its configuration are repaired"
                     }
                     _ if may_be_active() => {
                         "only after you have repaired it and stopped what is left of it"
