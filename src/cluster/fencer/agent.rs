@@ -109,6 +109,8 @@ fn build_process_spec(
         .env("PATH", &agent_env.path)
         .env("LANG", "C")
         .env("HOME", "/")
+        // They would come before the cause in every error message.
+        .env("PYTHONWARNINGS", "ignore::DeprecationWarning")
         // Makes fence-agents lift their internal timeouts, so that `pcmk_*_timeout` is the only
         // limit.
         .env("PCMK_service", "pacemaker-fenced");
