@@ -30,9 +30,8 @@ pub const OCF: [(&str, &str); 8] = [
     ("process", include_str!("../../agents/ocf/systole/process")),
 ];
 
-/// Replacements for agents that are removed with Pacemaker's packages. The length of [`OCF`] is part
-/// of the released interface.
-const NODE_ATTRIBUTE_AGENTS: [(&str, &str); 5] = [
+/// More scripts. The length of [`OCF`] is part of the released interface.
+const MORE_SCRIPTS: [(&str, &str); 6] = [
     (
         "HealthCPU",
         include_str!("../../agents/ocf/systole/HealthCPU"),
@@ -49,13 +48,17 @@ const NODE_ATTRIBUTE_AGENTS: [(&str, &str); 5] = [
         "attribute",
         include_str!("../../agents/ocf/systole/attribute"),
     ),
+    (
+        "hostconfig",
+        include_str!("../../agents/ocf/systole/hostconfig"),
+    ),
     ("ping", include_str!("../../agents/ocf/systole/ping")),
 ];
 
 /// Returns all resource agents that are scripts: name and text.
 #[doc(hidden)]
 pub fn ocf_scripts() -> impl Iterator<Item = (&'static str, &'static str)> {
-    OCF.into_iter().chain(NODE_ATTRIBUTE_AGENTS)
+    OCF.into_iter().chain(MORE_SCRIPTS)
 }
 
 /// Fence agents: name and text.

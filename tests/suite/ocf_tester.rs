@@ -59,6 +59,7 @@ fn all_own_agents_pass_ocf_tester() {
             "check" => vec!["command=/bin/true".to_owned()],
             "counter" => vec![format!("file={}", place.join("count").display())],
             "ethmonitor" | "linkmonitor" => vec!["interface=lo".to_owned()],
+            "hostconfig" => vec![format!("pidfile={}/host.pid", place.display())],
             "notify" => vec!["state_files=absent".to_owned()],
             "portcheck" => vec!["ip=127.0.0.1".to_owned(), format!("port={port}")],
             "process" => vec!["command=/bin/sleep".to_owned(), "args=1000".to_owned()],

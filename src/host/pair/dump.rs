@@ -31,7 +31,7 @@ pub(super) async fn write(dump: Dump, instances: &BTreeMap<String, Running>) {
             Dump::Json => json!({"stats": counters, "data": {
                 "iname": name, "ifp_ifname": it.config.param("interface"), "vrid": it.config.param("vrid").parse::<u8>().ok(),
                 "base_priority": it.config.priority, "effective_priority": it.status.priority, "state": state(it).0,
-                "last_transition": it.status.since_s, "vips": addresses(it),
+                "wantstate": if state(it).0 == 2 { 2 } else { 1 }, "last_transition": it.status.since_s, "vips": addresses(it),
             }}).to_string(),
         });
     }
@@ -93,6 +93,10 @@ fn data(name: &str, it: &Running) -> String {
     let fields = [
         ("Sync group", config.group.clone()),
         ("State", Some(state(it).1.into())),
+        (
+            "Wantstate",
+            Some(if state(it).0 == 2 { "MASTER" } else { "BACKUP" }.into()),
+        ),
         ("Master router", status.master.map(|it| it.to_string())),
         (
             "Master priority",

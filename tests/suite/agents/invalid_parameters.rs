@@ -35,6 +35,7 @@ const MISTAKES: &[(&str, Params<'_>)] = &[
     ("check", &[("command", "true"), ("rise", "x")]),
     ("counter", &[]),
     ("ethmonitor", &[]),
+    ("hostconfig", &[("pidfile", "x")]),
     ("linkmonitor", &[]),
     ("linkmonitor", &[("interface", "d0"), ("attribute", "-")]),
     ("notify", &[]),

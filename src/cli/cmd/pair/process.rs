@@ -76,8 +76,14 @@ pub struct KeepalivedArgs {
     /// Exit with 0 if the process could start.
     #[arg(long, hide = true)]
     load_only: bool,
+    /// The file is that of ocf:systole:hostconfig.
+    #[arg(long, hide = true)]
+    host_only: bool,
     #[command(flatten)]
     others: OtherOptions,
+    /// The last options of `systole pair` that could be read: the disk may fail.
+    #[arg(skip)]
+    saved: std::cell::RefCell<Option<SavedOptions>>,
 }
 
 // keepalived's options that have no effect here.
@@ -116,7 +122,13 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         args.get(1..)
             .filter(|it| it.first().is_some_and(|it| it == "keepalived"))?
     };
-    let result = KeepalivedArgs::parse_from(words).run(&words[1..]);
+    let mut args = KeepalivedArgs::parse_from(words);
+    // On a cluster node, the instances of the original file would compete with the cluster.
+    let own = Paths::from_env().agent_state().join("keepalived.conf");
+    if own.exists() && args.config_test.is_none() && args.use_file.is_none() {
+        (args.use_file, args.host_only) = (Some(own), true);
+    }
+    let result = args.run(&words[1..]);
     Some(result.map_or_else(
         |(exit, why)| {
             log(&why);
@@ -214,7 +226,10 @@ impl KeepalivedArgs {
                     .as_ref()
                     .is_none_or(|own| own == Path::new(&it.file))
         };
-        let saved = SavedOptions::load(&Paths::from_env().data).filter(applies);
+        let saved = SavedOptions::load(&Paths::from_env().data)
+            .filter(applies)
+            .or(self.saved.take());
+        self.saved.replace(saved.clone());
         let is_saved = saved.is_some();
         // Nobody was asked whether the network answers ARP for every address.
         let mut options = saved.unwrap_or_else(|| SavedOptions {
@@ -240,7 +255,7 @@ impl KeepalivedArgs {
     /// Reads the file. Mistakes that are not `known` from the running configuration make a reload fail.
     fn load(&self, known: &mut Option<Vec<String>>) -> Result<Loaded, String> {
         let (options, is_observed) = self.options();
-        let imported = read(&options).map_err(|it| describe(&it))?;
+        let imported = read(&options, self.host_only).map_err(|it| describe(&it))?;
         let is_new = |key| {
             known.as_ref().is_some_and(|it| !it.contains(&key)) && !options.accepted.contains(&key)
         };
@@ -269,7 +284,7 @@ impl KeepalivedArgs {
     }
 
     fn test(&self, output: Option<&Path>) -> Result<(), (u8, String)> {
-        let lines: Vec<String> = match read(&self.options().0) {
+        let lines: Vec<String> = match read(&self.options().0, false) {
             Ok(imported) => file::problems(&imported).map(ToString::to_string).collect(),
             Err(failure) => vec![describe(&failure)],
         };
@@ -285,10 +300,10 @@ impl KeepalivedArgs {
     }
 }
 
-fn read(options: &SavedOptions) -> Result<ImportResult, Failure> {
+fn read(options: &SavedOptions, may_be_empty: bool) -> Result<ImportResult, Failure> {
     let imported = file::read(options, &hostname(), None)?;
     file::check(&imported)?;
-    if imported.pair.instances.is_empty() && imported.pair.servers.is_empty() {
+    if !may_be_empty && imported.pair.instances.is_empty() && imported.pair.servers.is_empty() {
         return Err(Failure::new(
             CrmExit::DATA,
             format!(

@@ -109,7 +109,7 @@ pub(super) fn read(
         }
     }
     note_unused_conditions(&condition_ids, &used_ids, context, builder);
-    scripts::inspect(&hosts, context, builder);
+    scripts::inspect(&mut hosts, context, builder);
     let paths = assigned.iter().map(|(_, file)| file);
     let mut files: Vec<&str> = paths.filter_map(|it| it.rsplit('/').next()).collect();
     files.sort_unstable();

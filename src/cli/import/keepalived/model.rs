@@ -20,8 +20,10 @@ pub(super) struct HostConfig {
     pub(super) is_mixed: bool,
     /// Whether the pair process runs the file.
     pub(super) is_pair: bool,
-    /// The static addresses, routes and rules of a pair.
+    /// The static addresses, routes and rules.
     pub(super) statics: Vec<RouteOrRule>,
+    /// A script that stops keepalived to give up the addresses.
+    pub(super) stopped_by: Option<SourceLocation>,
     /// Whether this is the host running the import.
     pub(super) is_local: bool,
     pub(super) globals: Globals,
@@ -32,6 +34,11 @@ pub(super) struct HostConfig {
 }
 
 impl HostConfig {
+    /// Whether a process stands in for keepalived's. In mixed mode, a node may still run keepalived itself.
+    pub(super) fn has_process(&self) -> bool {
+        self.is_pair || !self.is_mixed
+    }
+
     /// Finds the definition of a check. A tracked file is matched by name, regardless of the weight
     /// it is tracked with.
     pub(super) fn script(&self, check: &TrackedCheck) -> Option<&Script> {

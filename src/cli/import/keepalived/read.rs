@@ -57,7 +57,7 @@ pub(super) fn read(
             "vrrp_script" => track::read_script(item, &mut host, builder)?,
             "vrrp_track_process" => track::read_track_process(item, &mut host, builder)?,
             "track_file" | "vrrp_track_file" => track::read_track_file(item, &mut host, builder)?,
-            "static_ipaddress" | "static_routes" | "static_rules" if host.is_pair => {
+            "static_ipaddress" | "static_routes" | "static_rules" if host.has_process() => {
                 address::read_statics(item, &mut host, builder)?
             }
             "SSL" => common::read_ssl(item, &mut host.globals, builder)?,
@@ -103,7 +103,7 @@ fn note_other_block(item: &Item, host: &HostConfig, builder: &mut ImportBuilder)
                 false => builder.note_not_needed(at, text, "no virtual_server references it"),
             }
         }
-        "static_ipaddress" | "static_routes" | "static_rules" if host.is_pair => {}
+        "static_ipaddress" | "static_routes" | "static_rules" if host.has_process() => {}
         "static_ipaddress" | "static_routes" | "static_rules" | "track_group"
         | "static_track_group" => builder.note_no_equivalent(
             at,

@@ -1,13 +1,13 @@
-//! Warns of check and notification scripts that will not work as they did with keepalived.
+//! Finds scripts that are missing, or that stop keepalived to give up the addresses.
 
 use crate::import::ImportContext;
 use crate::import::draft::ImportBuilder;
 
-use super::model::{HostConfig, TrackedCheck};
+use super::model::{HostConfig, Script, ScriptRunSettings, Track, TrackedCheck};
 
 /// Inspects the copies of all scripts on the importing host.
 pub(super) fn inspect(
-    hosts: &[HostConfig],
+    hosts: &mut [HostConfig],
     context: &ImportContext<'_>,
     builder: &mut ImportBuilder,
 ) {
@@ -40,23 +40,18 @@ pub(super) fn inspect(
             }
             let text = text.unwrap_or_default();
             let mut lines = text.lines().chain([command.as_str()]);
-            if let Some(pair) = context.pair {
-                let uses_unit = |it: &str| {
-                    ["systemctl", "service ", "init.d/"]
-                        .iter()
-                        .any(|word| it.contains(word))
+            if host.has_process() {
+                if lines.clone().any(stops_keepalived) {
+                    host.stopped_by = Some(at.clone());
+                }
+                let lacks_unit = |it: &str| {
+                    !context.pair.is_some_and(|it| it.has_unit_name)
+                        && ["systemctl", "service ", "init.d/"]
+                            .iter()
+                            .any(|word| it.contains(word))
                 };
-                if let Some(line) =
-                    lines.find(|it| !pair.has_unit_name && stops_keepalived(it) && uses_unit(it))
-                {
-                    builder.note_warning(
-                        at,
-                        command.as_str(),
-                        format!(
-                            "`{}` needs the package systole-keepalived; install it",
-                            line.trim()
-                        ),
-                    );
+                if let Some(line) = lines.find(|it| stops_keepalived(it) && lacks_unit(it)) {
+                    builder.note_warning(at, command.as_str(), format!("`{}` moves the address only on a host with the package systole-keepalived", line.trim()));
                 }
             } else if let Some(line) = lines.find(|line| stops_keepalived(line)) {
                 let problem = format!(
@@ -67,7 +62,46 @@ pub(super) fn inspect(
                 builder.note_warning(at, command.as_str(), problem);
             }
         }
+        track_process(host);
     }
+}
+
+/// Makes the end of the process that stands in for keepalived a fault of all instances of a cluster node.
+fn track_process(host: &mut HostConfig) {
+    let Some(at) = host.stopped_by.clone().filter(|_| !host.is_pair) else {
+        return;
+    };
+    let mut names = (0..).map(|n| TrackedCheck::Script(format!("keepalived{}", "_".repeat(n))));
+    let Some(check) = names.find(|it| host.script(it).is_none()) else {
+        return;
+    };
+    for it in &mut host.instances {
+        it.tracks.push(Track {
+            at: at.clone(),
+            check: check.clone(),
+            weight: 0,
+            reverse: false,
+            is_implicit: true,
+        });
+    }
+    let run = ScriptRunSettings {
+        // The socket exists once the process has started.
+        command:
+            "sh -c 'test ! -e /run/keepalived.systole/socket || pkill -0 -F /run/keepalived.pid'"
+                .into(),
+        timeout: Some("10".into()),
+        fall: 2,
+        ..ScriptRunSettings::new()
+    };
+    host.scripts.push(Script {
+        at,
+        check,
+        weight: 0,
+        reverse: false,
+        run,
+        file: None,
+        overwrites: false,
+    });
 }
 
 /// Whether a line of a shell script stops, restarts or kills keepalived.

@@ -13,6 +13,7 @@
 mod alert;
 mod check;
 mod fifo_reader;
+mod host;
 mod ids;
 mod lease;
 mod notify;
@@ -93,6 +94,7 @@ pub(super) fn write(
     }
     checks.write(hosts, builder)?;
     timers.write(hosts, builder)?;
+    host::write(hosts, &placed, builder)?;
     let clones = server::write(hosts, &placed, &mut subjects, builder)?;
     fifo_reader::write(hosts, &placed, &notifiers, &clones, alerts, builder)?;
     alert::write_mail_alert(hosts, &subjects, alerts, builder)?;

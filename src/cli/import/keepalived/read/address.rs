@@ -188,7 +188,10 @@ pub(super) fn read_route_or_rule(
         words: words.join(" "),
         no_track: line.words.iter().any(|word| word == "no_track"),
     };
-    let new = format!("ocf:systole:Routes with {parameter}=\"{}\"", route.words);
+    let new = match instance.name.is_empty() {
+        true => "a static entry".to_owned(),
+        false => format!("ocf:systole:Routes with {parameter}=\"{}\"", route.words),
+    };
     builder.note_converted(&line.at, line.text(), new);
     if !instance
         .routes
@@ -210,7 +213,7 @@ pub(super) fn read_statics(
         .find(|it| super::keyword_of(item).ends_with(it));
     let mut read = Instance::new(&item.at, "");
     for line in super::block(item)? {
-        read_route_or_rule(line, kind.unwrap_or("addresses"), &mut read, builder);
+        read_route_or_rule(line, kind.unwrap_or("ipaddress"), &mut read, builder);
     }
     for it in read
         .routes
@@ -219,6 +222,11 @@ pub(super) fn read_statics(
     {
         it.words += &format!(" dev {}", host.globals.nic.as_deref().unwrap_or("eth0"));
     }
+    builder.note_converted(
+        &item.at,
+        item.text(),
+        "params config of ocf:systole:hostconfig",
+    );
     host.statics.extend(read.routes);
     Ok(())
 }

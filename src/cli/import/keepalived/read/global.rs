@@ -171,14 +171,16 @@ fn read_other_keyword(
     builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let (at, text) = (&line.at, line.text());
+    let has_process = host.has_process();
     let globals = &mut host.globals;
     match super::keyword_of(line) {
         word @ ("startup_script"
         | "shutdown_script"
         | "startup_script_timeout"
         | "shutdown_script_timeout")
-            if host.is_pair =>
+            if has_process =>
         {
+            builder.note_converted(at, text, "params config of ocf:systole:hostconfig");
             let hook = if word.starts_with("startup") {
                 "startup"
             } else {
@@ -292,6 +294,9 @@ fn read_other_keyword(
              intended; to block connections anyway, use a firewall rule",
         ),
         "vrrp_strict" => builder.note_not_needed(at, text, "the addresses accept connections"),
+        "vmac_prefix" if host.is_mixed => {
+            builder.note_no_equivalent(at, text, "name each interface: use_vmac NAME")
+        }
         "vmac_prefix" | "vmac_addr_prefix" => {
             builder.note_not_needed(
                 at,

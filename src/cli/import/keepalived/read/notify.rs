@@ -36,6 +36,10 @@ pub(super) fn read_notify_keyword(
             builder.note_not_needed(at, text, why);
             return Ok(true);
         }
+        "notify_deleted" if host.is_pair => {
+            builder.note_no_equivalent(at, text, "an instance that leaves the file reports FAULT");
+            return Ok(true);
+        }
         "notify_deleted" => {
             let why =
                 "a resource is stopped before it is deleted, and the stop runs its notify scripts";
