@@ -46,8 +46,8 @@ def address(number: int) -> str:
 
 
 def prepare(args: Namespace, hosts: list[Host]) -> None:
-    """Forms the cluster, unless keepalived is measured."""
-    if args.program == "keepalived":
+    """Forms the cluster, unless keepalived or a pair is measured."""
+    if args.pair:
         return
     form_cluster(hosts, f"--profile {args.profile}" if args.profile else "")
     text = "property stonith-enabled=false"
@@ -69,9 +69,10 @@ def deploy(args: Namespace, hosts: list[Host], count: int, more: str = "") -> No
             f"advert_int 0.1\nvirtual_ipaddress {{\n{first}}}\n"
             f"virtual_ipaddress_excluded {{\n{''.join(others)}}}\n}}\n{more}"
         )
-        if args.program == "keepalived":
-            host.start(f"keepalived -nl -f {host.directory}/{host.name}.conf")
-    if args.program != "keepalived":
+        if args.pair:
+            prefix = "" if args.program == "keepalived" else "systole "
+            host.start(f"{prefix}keepalived -nl -f {host.directory}/{host.name}.conf")
+    if not args.pair:
         hosts[0].run("crm --force import --apply " + " ".join(f"{it.name}={it.name}.conf" for it in hosts))
 
 
@@ -126,7 +127,7 @@ def fail_over(args: Namespace, client: Client, victim: Host) -> tuple[float, flo
 def failover(args: Namespace, hosts: list[Host]) -> str:
     """Outage after a fault of the host that has --count addresses."""
     prepare(args, hosts)
-    is_cluster = args.program != "keepalived"
+    is_cluster = not args.pair
     if args.victim and is_cluster:
         configure(hosts[0], f"primitive vip ocf:systole:IPaddr2 params ip={address(0)} op monitor interval=10s")
     else:
@@ -275,7 +276,9 @@ def main() -> int:
         parser.add_argument(f"--{name}", type=int, default=default)
     parser.add_argument("--logs", type=Path, help="copy the daemons' logs to this directory")
     parser.add_argument("--program", help=argparse.SUPPRESS)
+    parser.add_argument("--pair", action="store_true", help="run the pair process instead of a cluster")
     args = parser.parse_args()
+    args.pair |= args.program == "keepalived"
     if not args.program:
         command = ["unshare", "--net", sys.executable, *sys.argv, "--program"]
         return max(subprocess.call([*command, program]) for program in args.programs)

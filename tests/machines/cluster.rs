@@ -160,7 +160,7 @@ pub(crate) fn download(name: &str) -> PathBuf {
     find_package(dir, name)
 }
 
-fn find_package(dir: &Path, package: &str) -> PathBuf {
+pub(crate) fn find_package(dir: &Path, package: &str) -> PathBuf {
     let files = std::fs::read_dir(dir).expect("a folder with packages");
     let mut names = files.flatten().map(|file| file.path());
     let found = names.find(|path| {

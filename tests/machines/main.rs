@@ -31,6 +31,7 @@ mod guide;
 mod lab;
 mod long;
 mod migration;
+mod pair;
 #[path = "../suite/released.rs"]
 mod released;
 mod short;
@@ -42,7 +43,8 @@ use cluster::Cluster;
 type Test = (&'static str, fn(&Cluster));
 
 /// Tests that use their own VMs. They run first, before the shared ones are started.
-const OWN_MACHINES: [(&str, fn()); 4] = [
+const OWN_MACHINES: [(&str, fn()); 5] = [
+    ("pair_replaces_keepalived", pair::replaces_keepalived),
     (
         "services_keep_running_during_migration_from_pacemaker_and_back",
         migration::pacemaker_and_back,

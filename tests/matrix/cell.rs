@@ -60,6 +60,8 @@ axis! {
         Witness = "two+witness",
         Three = "three",
         Five = "five",
+        /// Pair mode. `pair.rs` selects and runs its cells.
+        Pair = "pair",
     }
 }
 
@@ -90,7 +92,7 @@ impl Topology {
     pub(crate) fn members(self) -> u8 {
         match self {
             Self::One => 1,
-            Self::Two => 2,
+            Self::Two | Self::Pair => 2,
             Self::Witness | Self::Three => 3,
             Self::Five => 5,
         }
@@ -139,7 +141,9 @@ impl Cell {
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let (fault, _) = name.split_once('.')?;
         let fault = faults::all().into_iter().find(|it| it.name() == fault)?;
-        let mut cells = Self::with_fault(fault).into_iter();
+        let mut cells = Self::with_fault(fault)
+            .into_iter()
+            .chain(crate::pair::cells());
         cells.find(|cell| cell.to_string() == name)
     }
 
@@ -180,6 +184,7 @@ impl Cell {
     fn fits_topology(&self) -> bool {
         let members = self.topology.members();
         let has_fencing = match self.topology {
+            Topology::Pair => return false,
             Topology::One => self.fencing == Fencing::Off,
             Topology::Two => self.fencing == Fencing::Ipmi,
             _ => true,

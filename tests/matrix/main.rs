@@ -42,6 +42,7 @@ mod known;
 #[path = "../../src/lab/chaos/ledger.rs"]
 #[allow(dead_code, unused_imports, reason = "shared with the chaos test")]
 mod ledger;
+mod pair;
 mod plan;
 mod run;
 mod situation;
@@ -109,9 +110,9 @@ fn outside() -> ExitCode {
         None => {
             let list = plan::covering(seed);
             trials = self_tests(list.clone());
-            let generated = list.len();
+            let generated = list.len() + pair::cells().len();
             match env::var("SYSTOLE_MATRIX").as_deref() {
-                Ok("all") => (list, generated),
+                Ok("all") => ([list, pair::cells()].concat(), generated),
                 _ => (plan::sample(list), generated),
             }
         }
@@ -247,7 +248,10 @@ fn inside(name: &str) -> ExitCode {
     }
     let cell = Cell::parse(name).unwrap();
     let hosts = Hosts::new(cell.hosts(), Path::new(&env::var_os(IMAGE).unwrap()));
-    let result = catch_unwind(AssertUnwindSafe(|| run::CellRun::run(&hosts, cell)));
+    let result = catch_unwind(AssertUnwindSafe(|| match cell.topology {
+        cell::Topology::Pair => pair::run(&hosts, cell),
+        _ => run::CellRun::run(&hosts, cell),
+    }));
     for violation in result.iter().flatten() {
         println!("{VIOLATION}{violation}");
     }

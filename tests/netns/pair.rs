@@ -23,6 +23,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("pair::needs_no_daemon", needs_no_daemon),
     ("pair::reloads_in_place", reloads_in_place),
     ("pair::starts_from_nothing", starts_from_nothing),
+    ("pair::matches_keepalived", matches_keepalived),
     ("pair::refuses_data", refuses_data),
     ("pair::gains_a_witness", gains_a_witness),
     ("pair::is_offered_to_two_voters", is_offered_to_two_voters),
@@ -452,6 +453,22 @@ fn starts_from_nothing() {
     }
     pair.await_master("host1");
     pair.await_status("host1", "peer host2 is backup");
+}
+
+/// A sample of the differential test.
+fn matches_keepalived() {
+    if !has_partner() || !crate::has_programs(&["python3"]) {
+        return;
+    }
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/pair/differential.py");
+    let mut python = std::process::Command::new("/usr/bin/python3");
+    assert!(
+        python
+            .args(["-B", script, env!("CARGO_BIN_EXE_systole"), "0", "2"])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 fn refuses_data() {
