@@ -140,6 +140,8 @@ def footprint(host: Host) -> str:
 def churn(args: Namespace, hosts: list[Host]) -> str:
     """Memory, descriptors, cgroups and data size during --seconds of moves and failures."""
     prepare(hosts, "10s")
+    # The default limits on stored scheduler inputs would be reached only after hours.
+    configure(hosts[0], "property " + " ".join(f"pe-{it}-series-max=100" for it in ("input", "warn", "error")))
     began, rounds = time.monotonic(), 0
     for part in range(1, 7):
         while time.monotonic() < began + args.seconds * part / 6:
