@@ -323,6 +323,13 @@ fn follows_checks_and_links() {
     pair.await_notified("host1", "BACKUP");
     pair.expect("it recovers", "host1", GAP_MS, || on_host1("rm /run/weak"));
 
+    for (line, master) in [
+        ("ip address delete 10.77.0.1/24 dev eth0", "host2"),
+        ("ip address add 10.77.0.1/24 dev eth0", "host1"),
+    ] {
+        pair.expect(line, master, GAP_MS, || on_host1(line));
+    }
+
     pair.expect("the cable is cut", "host2", GAP_MS, || {
         lab.cut("host1").unwrap()
     });

@@ -91,6 +91,8 @@ pub(super) struct Speaker<O> {
     unknown_claims: u32,
     /// Whether the speaker is starting as master, so that its addresses are no leftovers.
     is_resuming: bool,
+    /// Since when the interface has had no address of its own.
+    source_lost_us: Option<u64>,
     /// Whether this speaker is handing over to another speaker of the cluster.
     is_moving: bool,
     /// Whether this speaker was master when it stopped. If so, a backup notification is due.
@@ -137,6 +139,7 @@ impl<O: SpeakerOwner> Speaker<O> {
             last_master: None,
             unknown_claims: 0,
             is_resuming: false,
+            source_lost_us: None,
             is_moving: false,
             was_master: false,
             machine: Machine::new(param.settings(unknown)),

@@ -3,6 +3,9 @@
 use super::*;
 use crate::net::lease::LIFETIME_S;
 
+/// How long the host's own address may be missing, as during a reconfiguration. Its routes go with it.
+const SOURCE_GRACE_US: u64 = 2_500_000;
+
 impl<O: SpeakerOwner> Speaker<O> {
     pub(super) async fn open_interface(&mut self, is_retry: bool) -> Result<(), String> {
         let name = &self.param.interface;
@@ -29,11 +32,20 @@ impl<O: SpeakerOwner> Speaker<O> {
 
         let macvlan = vmac::find(&snapshot, link.index, &self.param).filter(|_| self.param.vmac);
         let source = socket::source_address(&self.param, link, &snapshot.addresses);
+        self.source_lost_us = source
+            .is_none()
+            .then(|| self.source_lost_us.unwrap_or_else(boot_us));
+        let is_tolerated = self
+            .source_lost_us
+            .is_some_and(|since| boot_us() < since + SOURCE_GRACE_US);
+        if is_tolerated {
+            self.recheck_us = Some(boot_us() + RECHECK_INTERVAL_US);
+        }
         let is_open = self.interface.as_ref().is_some_and(|interface| {
             // Reopen if the source address is no longer local; it may have moved to another host.
             let from = interface.socket.source_ip();
             let stays = self.param.source == Some(from)
-                || source.is_none()
+                || is_tolerated
                 || snapshot.addresses.iter().any(|local| local.ip == from);
             interface.link.index == link.index
                 && interface.link.mac == link.mac
