@@ -87,7 +87,7 @@ def scenario(seed):
         host, instance = rng.randrange(2), rng.choice(instances)
         port = f"ip link set h{host + 1}-{instance.net}"
         faults = [(host, f"touch /run/{it}", f"rm /run/{it}") for it in "ab"]
-        faults += [(host, f"echo {rng.choice([-30, 30])} >/run/f", "echo 0 >/run/f"), (host, Network.STOP, Network.START)]
+        faults += [(host, f"echo {rng.choice([-30, 30])} >/run/f", "echo >/run/f"), (host, Network.STOP, Network.START)]
         faults += [(None, f"{port} down", f"{port} up"), (None, f"{port} nomaster", f"{port} master br{instance.net}")]
         if rng.random() < 0.3:
             instance.extras, instance.routes = rng.randrange(3), rng.randrange(3)

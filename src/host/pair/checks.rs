@@ -107,7 +107,21 @@ impl Task {
                 let (script, mut streak) = (command.script(), 0);
                 while self.is_wanted() {
                     let next = Instant::now() + interval;
-                    self.reason = script.run(command.timeout).await.err();
+                    let before = std::mem::replace(
+                        &mut self.reason,
+                        script.run(command.timeout).await.err(),
+                    );
+                    // A deployment may break the script on both hosts, which says nothing about the service.
+                    if self.reason.is_some()
+                        && let Err(why) = script.program()
+                    {
+                        if before != self.reason {
+                            log(&format!("VRRP_Script({name}) keeps its result: {why}"));
+                        }
+                        self.report(self.value.unwrap_or(1));
+                        sleep_until(next).await;
+                        continue;
+                    }
                     let (value, needed) = if self.reason.is_none() {
                         (1, rise)
                     } else {
@@ -138,9 +152,15 @@ impl Task {
                 if let Some((number, overwrites)) = initial.filter(|_| self.value.is_none()) {
                     initialize_file(&path, &number, overwrites);
                 }
+                let mut was_empty = false;
                 while self.is_wanted() {
                     let number = match tokio::fs::read(&path).await {
-                        Ok(bytes) => parse_number(&String::from_utf8_lossy(&bytes)),
+                        Ok(bytes) => {
+                            let number = parse_number(&String::from_utf8_lossy(&bytes));
+                            number
+                                .or(std::mem::replace(&mut was_empty, number.is_none())
+                                    .then_some(0))
+                        }
                         Err(error) => (error.kind() == io::ErrorKind::NotFound).then_some(0),
                     };
                     self.report(
@@ -185,7 +205,7 @@ impl Task {
     }
 }
 
-/// Returns `None` for an empty file, which is probably being written.
+/// Returns `None` for an empty file, which counts as 0 unless it is just being written.
 fn parse_number(text: &str) -> Option<i64> {
     Some(text.split_whitespace().next()?.parse().unwrap_or(0))
 }

@@ -41,15 +41,8 @@ impl Script {
         ids.await.map_err(|error| error.to_string())?.map(Some)
     }
 
-    /// Runs the script until it ends, `limit` has passed or `stop` completes.
-    ///
-    /// # Errors
-    /// Says why there is no exit status.
-    pub(crate) async fn status(
-        &self,
-        limit: Option<Duration>,
-        stop: impl Future<Output = ()>,
-    ) -> Result<i32, String> {
+    /// Returns the file to execute.
+    pub(crate) fn program(&self) -> Result<std::path::PathBuf, String> {
         let (name, path) = (
             self.words.first().ok_or("empty command line")?,
             search_path(),
@@ -60,9 +53,21 @@ impl Script {
         let is_executable = |it: &std::path::PathBuf| {
             it.is_file() && rustix::fs::access(it, rustix::fs::Access::EXEC_OK).is_ok()
         };
-        let program = files
+        files
             .find(is_executable)
-            .ok_or_else(|| format!("failed to execute: {name} is missing or not executable"))?;
+            .ok_or_else(|| format!("failed to execute: {name} is missing or not executable"))
+    }
+
+    /// Runs the script until it ends, `limit` has passed or `stop` completes.
+    ///
+    /// # Errors
+    /// Says why there is no exit status.
+    pub(crate) async fn status(
+        &self,
+        limit: Option<Duration>,
+        stop: impl Future<Output = ()>,
+    ) -> Result<i32, String> {
+        let (program, path) = (self.program()?, search_path());
         // There is no pipe, whose closing would kill a service that the script has started. The shell
         // also runs a script without a `#!` line.
         let mut spec = ProcessSpec::new("/bin/sh")
