@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use tokio::sync::watch;
 
 use super::log::log;
+use crate::net::nf_tables::NfTables;
 use crate::ocf::Env;
 use crate::process::{self, ProcessExit, ProcessSpec};
 use crate::terms::OcfExit;
@@ -64,10 +65,22 @@ pub(super) async fn run(base: Env, list: PathBuf, mut changes: watch::Receiver<S
             log(&format!("virtual server {id}: {why}"));
         }
         errors = failed;
-        if let Ok(Err(_)) = tokio::time::timeout(MONITOR_INTERVAL, changes.changed()).await {
-            return;
+        tokio::select! {
+            changed = changes.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(MONITOR_INTERVAL) => {}
+            Some(()) = await_firewall_change(known.len()) => {}
         }
     }
+}
+
+/// A firewall reload removes the tables. The interval grows with the cost of checking them all.
+async fn await_firewall_change(servers: usize) -> Option<()> {
+    let mut netlink = (servers > 0).then(NfTables::open)?.ok()?;
+    let before = netlink.generation().ok()?;
+    while netlink.generation().ok()? == before {
+        tokio::time::sleep(Duration::from_millis(100 + 10 * servers as u64)).await;
+    }
+    Some(())
 }
 
 /// Returns the id and the reason if the action fails.
