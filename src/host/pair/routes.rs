@@ -120,15 +120,17 @@ async fn ip(family: &str, lines: String) -> Option<String> {
     }
 }
 
-/// Removes what `ocf:systole:Routes` has listed in its state file. Call it once the successors exist.
+/// Removes what `ocf:systole:Routes` has set, given as `KIND FAMILY WORDS` lines. Call it once the successors exist.
 pub(super) async fn remove_inherited(state: &str) {
     for line in state.lines() {
         match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
-            ["route", family, words] => {
+            ["routes", family, words] => {
                 ip(family, format!("route delete protocol boot {words}\n")).await
             }
             // No selector excludes our own rule, so both go, and ours is restored.
-            ["rule", family, words] => ip(family, format!("rule delete {words}\n").repeat(2)).await,
+            ["rules", family, words] => {
+                ip(family, format!("rule delete {words}\n").repeat(2)).await
+            }
             _ => None,
         };
     }
