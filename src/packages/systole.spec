@@ -111,3 +111,11 @@ link_corosync
 %preun pacemaker-tools
 . steps
 [ "$1" -gt 0 ] || unlink_corosync
+
+%post keepalived
+. steps
+[ "$1" -gt 1 ] || replace_keepalived
+
+%preun keepalived
+. steps
+[ "$1" -gt 0 ] || stop_keepalived

@@ -54,7 +54,7 @@ pub(crate) fn replaces_keepalived() {
         lab.run(host, "dpkg -i /root/systole_*.deb && dpkg -i /root/systole-keepalived_*.deb && keepalived -t");
         lab.until(
             host,
-            "systemctl is-active systole-pair && ipvsadm -Ln | grep :8080",
+            "systemctl is-active keepalived && test -S /run/keepalived.systole/socket && ipvsadm -Ln | grep :8080",
         );
     }
     serves("host1");

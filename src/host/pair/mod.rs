@@ -27,4 +27,4 @@ mod process;
 
 pub use inputs::JSON_SIGNAL;
 pub use log::{LogSettings, log};
-pub use process::{Loaded, Setup, run};
+pub use process::{Loaded, Setup, clean_up, run};

@@ -19,6 +19,7 @@ use super::dump;
 use super::inputs::{self, Input, MAIL_FIFO};
 use super::instances::Instances;
 use super::log::log;
+use super::notifier::{Notifier, Subject};
 use super::servers::{self, Servers};
 use super::status::Publisher;
 use crate::clock::Mono;
@@ -30,6 +31,8 @@ use crate::vrrp::embedded::NotifyEvent;
 
 /// The interval of reports to peers, and of retries.
 const TICK: Duration = Duration::from_secs(2);
+/// Lists the virtual servers that have been started.
+const SERVERS_FILE: &str = "servers.json";
 /// Passes [`Handover`] to a new binary.
 const HANDOVER_VARIABLE: &str = "SYSTOLE_PAIR_HANDOVER";
 
@@ -54,6 +57,18 @@ pub struct Setup {
     pub data: PathBuf,
     /// The state directory of the node's agents.
     pub agent_state: PathBuf,
+}
+
+impl Setup {
+    fn env(&self) -> Env {
+        let mut env = ocf::env();
+        env.insert("HA_RSCTMP".into(), self.agent_state.display().to_string());
+        env.insert(
+            "PATH".into(),
+            format!("{}:{}", self.data.join("tools").display(), search_path()),
+        );
+        env
+    }
 }
 
 /// Runs until the process is told to stop. `load` reads the file again.
@@ -90,6 +105,46 @@ pub fn run(
     runtime.shutdown_background();
     // The client of a stop learns of the end when its connection closes.
     result.map(drop)
+}
+
+/// Does what a process that was killed would have done at its end. Its addresses expire by themselves.
+///
+/// # Errors
+/// Fails if there can be no runtime.
+pub fn clean_up(setup: &Setup, config: &Config) -> io::Result<()> {
+    if fs::remove_file(&setup.pid_files[0]).is_err() {
+        return Ok(());
+    }
+    if let Some(name) = &config.namespace {
+        ocf::enter_namespace(name).map_err(|it| io::Error::other(it.reason))?;
+    }
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(async {
+            let mut notifier = Notifier::default();
+            for (name, it) in &config.instances {
+                super::routes::remove(&it.routes).await;
+                notifier.tell(
+                    Subject::Instance(name.clone()),
+                    &it.notifications,
+                    NotifyEvent::Stop,
+                    it.priority,
+                );
+            }
+            for (name, whom) in &config.groups {
+                notifier.tell(Subject::Group(name.clone()), whom, NotifyEvent::Stop, 0);
+            }
+            let (_, none) = watch::channel(Servers::new());
+            servers::run(
+                setup.env(),
+                run_dir(&setup.pid_files[0]).join(SERVERS_FILE),
+                none,
+            )
+            .await;
+            notifier.finish().await;
+        });
+    Ok(())
 }
 
 struct Host {
@@ -136,7 +191,7 @@ async fn serve(
     host.configure(first).await;
     let servers = tokio::spawn(servers::run(
         host.env.clone(),
-        host.dir.join("servers.json"),
+        host.dir.join(SERVERS_FILE),
         host.servers.subscribe(),
     ));
     let mut tick = tokio::time::interval(TICK);
@@ -209,12 +264,7 @@ async fn run_hook(command: Option<&Command>) {
 
 impl Host {
     fn new(setup: &Setup, dir: PathBuf, (states, values): Handover) -> io::Result<Self> {
-        let mut env = ocf::env();
-        env.insert("HA_RSCTMP".into(), setup.agent_state.display().to_string());
-        env.insert(
-            "PATH".into(),
-            format!("{}:{}", setup.data.join("tools").display(), search_path()),
-        );
+        let env = setup.env();
         Ok(Self {
             config: Config::default(),
             instances: Instances::new(dir.clone(), env.clone(), states)?,

@@ -22,7 +22,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::ocf::Env;
 use crate::ocf::attributes::Attributes;
 pub(crate) use observer::observe;
-pub use service::{has_unit_alias, retire, spawn, start, start_once, stop};
+pub use service::{has_keepalived_unit, retire, spawn, start, start_once, stop};
 
 /// The default PID file.
 pub const PID_FILE: &str = "/run/keepalived.pid";

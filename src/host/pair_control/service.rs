@@ -10,6 +10,7 @@ use crate::process::reap_in_background;
 use crate::process::script::Script;
 
 const UNIT: &str = "systole-pair.service";
+const KEEPALIVED_UNIT: &str = "keepalived.service";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn find_unit(name: &str) -> Option<PathBuf> {
@@ -26,8 +27,9 @@ fn find_unit(name: &str) -> Option<PathBuf> {
 }
 
 /// Whether `keepalived.service` is the unit of the pair process.
-pub fn has_unit_alias() -> bool {
-    find_unit("keepalived.service").is_some_and(|it| it.ends_with(UNIT))
+pub fn has_keepalived_unit() -> bool {
+    find_unit(KEEPALIVED_UNIT).is_some()
+        && std::fs::read_link("/usr/sbin/keepalived").is_ok_and(|it| it.ends_with("systole"))
 }
 
 /// Starts the process in the background, and waits until it listens in `dir`.
@@ -74,6 +76,9 @@ pub async fn start(data: &Path) -> Result<(), String> {
     if own.is_some() || find_unit(UNIT).is_none() {
         return spawn(&run_dir(PID_FILE), &[], own).await;
     }
+    if has_keepalived_unit() && systemctl("is-enabled").await.is_err() {
+        systemctl("enable").await?;
+    }
     systemctl("start").await
 }
 
@@ -84,6 +89,8 @@ pub async fn start(data: &Path) -> Result<(), String> {
 /// As for [`start`].
 pub async fn start_once(data: &Path) -> Result<(), String> {
     match SavedOptions::path(data).exists() && !run_dir(PID_FILE).join("socket").exists() {
+        // An operator who has disabled keepalived wants it to stay off.
+        true if has_keepalived_unit() && systemctl("is-enabled").await.is_err() => Ok(()),
         true => start(data).await,
         false => Ok(()),
     }
@@ -111,12 +118,17 @@ pub async fn retire(data: &Path) {
 }
 
 async fn systemctl(verb: &str) -> Result<(), String> {
+    let unit = if has_keepalived_unit() {
+        KEEPALIVED_UNIT
+    } else {
+        UNIT
+    };
     let script = Script {
-        words: ["systemctl", verb, UNIT].map(Into::into).into(),
+        words: ["systemctl", verb, unit].map(Into::into).into(),
         user: None,
     };
     script
         .run(Some(TIMEOUT))
         .await
-        .map_err(|why| format!("failed to {verb} {UNIT}: {why}; see `journalctl -u {UNIT}`"))
+        .map_err(|why| format!("failed to {verb} {unit}: {why}; see `journalctl -u {unit}`"))
 }

@@ -1,6 +1,6 @@
 //! Reads the keepalived.conf of one host of a pair.
 
-use systole_host::pair_control::{SavedOptions, has_unit_alias};
+use systole_host::pair_control::{SavedOptions, has_keepalived_unit};
 
 use crate::cmd::import::{alerts_directory, hostname, import_failure, local_context, read_source};
 use crate::failure::Failure;
@@ -21,7 +21,8 @@ pub(super) fn read(
         options.config_id.clone().unwrap_or_else(hostname)
     ));
     let alerts = alerts_directory();
-    let has_unit_name = has_unit_alias() || !std::path::Path::new("/run/systemd/system").is_dir();
+    let has_unit_name =
+        has_keepalived_unit() || !std::path::Path::new("/run/systemd/system").is_dir();
     let context = ImportContext {
         pair: Some(PairSettings {
             file: &options.file,

@@ -34,7 +34,7 @@ pub(super) struct Keepalived {
 impl Keepalived {
     pub(super) fn find() -> Self {
         let has_systemd = Path::new("/run/systemd/system").is_dir()
-            && !systole_host::pair_control::has_unit_alias();
+            && !systole_host::pair_control::has_keepalived_unit();
         let instance = match has_systemd && systemctl("is-active").is_ok() {
             true => Instance::Unit,
             false => PID_FILES

@@ -79,6 +79,9 @@ pub struct KeepalivedArgs {
     /// The file is that of ocf:systole:hostconfig.
     #[arg(long, hide = true)]
     host_only: bool,
+    /// Only clean up after a process that was killed.
+    #[arg(long, hide = true)]
+    clean_up: bool,
     #[command(flatten)]
     others: OtherOptions,
     /// The last options of `systole pair` that could be read: the disk may fail.
@@ -199,7 +202,7 @@ impl KeepalivedArgs {
         if pair_control::is_running(&dir) || super::keepalived::runs_with(&self.pid) {
             return Err((0, "daemon is already running".to_owned()));
         }
-        if !self.dont_fork {
+        if !self.dont_fork && !self.clean_up {
             return block_on(pair_control::spawn(&dir, words, None))
                 .map_err(failed)?
                 .map_err(|why| (1, why));
@@ -214,6 +217,9 @@ impl KeepalivedArgs {
             agent_state: paths.agent_state(),
             data: paths.data,
         };
+        if self.clean_up {
+            return pair::clean_up(&setup, &first.config).map_err(|it| failed(it.into()));
+        }
         pair::run(&setup, first, &mut || self.load(&mut known)).map_err(|it| failed(it.into()))
     }
 

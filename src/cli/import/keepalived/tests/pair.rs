@@ -20,7 +20,7 @@ fn import_for(node: &str, conf: &str) -> ImportResult {
 fn checks_belong_to_the_pair_process() {
     assert_eq!(
         Vec::from_iter(import_for("lb2", BOTH).pair.checks.keys()),
-        ["carrier-eth1", "check-proxy"]
+        ["carrier-eth1", "carrier-eth2", "check-proxy"]
     );
     let text = text(&import_for("lb2", BOTH));
     for part in [
