@@ -39,9 +39,10 @@ fn run(function: &str, policy_status: Option<u8>, failing: &str) -> (Vec<String>
     (commands, text(output.stderr))
 }
 
-const UPGRADE: [&str; 3] = [
+const UPGRADE: [&str; 4] = [
     "kill --kill-who=main --signal=USR2 systole.service",
     "kill --kill-who=main --signal=USR2 systole-remote.service",
+    "reload systole-pair.service",
     "try-restart systole-web.service",
 ];
 
@@ -49,7 +50,7 @@ const UPGRADE: [&str; 3] = [
 fn units_change_state_only_if_the_policy_permits_it() {
     for policy in [None, Some(0), Some(104)] {
         assert_eq!(run("restart_units", policy, "none").0, UPGRADE);
-        assert_eq!(run("stop_units", policy, "none").0.len(), 3);
+        assert_eq!(run("stop_units", policy, "none").0.len(), 4);
     }
     let (commands, errors) = run("restart_units", Some(101), "none");
     assert_eq!(commands, [""; 0]);
@@ -59,7 +60,7 @@ fn units_change_state_only_if_the_policy_permits_it() {
 
 #[test]
 fn a_failed_restart_does_not_abort_the_upgrade() {
-    for failing in ["kill", "try-restart"] {
+    for failing in ["kill", "reload", "try-restart"] {
         let (commands, errors) = run("restart_units", None, failing);
         assert_eq!(commands, UPGRADE);
         assert!(errors.contains(".service"), "{errors}");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 41] = [
+const ORDER: [&str; 43] = [
     "seeded",
     "terms",
     "xml",
@@ -24,8 +24,10 @@ const ORDER: [&str; 41] = [
     "blocks",
     "net",
     "vip",
+    "pair_control",
     "balance",
     "vrrp",
+    "pair",
     "in_process",
     "health_check",
     "kernel_events",

@@ -1,5 +1,11 @@
 //! How commands, agents and the daemon find, start and control the pair process.
 //!
+//! Inputs: OCF actions; the options of `systole pair`.
+//!
+//! Outputs: requests to the process.
+//!
+//! Side effects: runs `systemctl` or the process, and uses these files:
+//!
 //! ```text
 //! /run/keepalived.pid
 //! /run/keepalived.systole/   locked while the process runs

@@ -281,11 +281,32 @@ fn warns_of_scripts_that_are_missing_or_stop_keepalived() {
     for line in [
         "pidof nginx || systemctl stop keepalived",
         "/etc/init.d/keepalived stop",
-        "kill $(cat /run/keepalived.pid)",
     ] {
         assert!(warns(Some(line)), "{line}");
     }
-    for line in ["# pkill keepalived", "killall -0 keepalived", "exit 1"] {
+    for line in [
+        "kill $(cat /run/keepalived.pid)",
+        "# pkill keepalived",
+        "killall -0 keepalived",
+        "exit 1",
+    ] {
         assert!(!warns(Some(line)), "{line}");
     }
+}
+
+#[test]
+fn static_entries_and_a_script_that_stops_keepalived_get_its_process() {
+    let conf = "static_routes {\n 10.9.0.0/16 via 10.0.0.1\n}\nvrrp_instance V {\n interface eth0\n notify_fault \"/bin/pkill keepalived\"\n}\n";
+    let read = import(
+        &[keepalived_source(Some("n"), "k", conf)],
+        &default_context(),
+    );
+    assert_contains(
+        &text(&read.expect("the import succeeds")),
+        &[
+            "ocf:systole:hostconfig",
+            "static_routes { ;; 10.9.0.0/16 via 10.0.0.1 ;; }",
+            "-inf: check-keepalived eq 0",
+        ],
+    );
 }
