@@ -407,7 +407,8 @@ fn needs_no_daemon() {
     pair.nodes.start_daemon("host1").unwrap();
     pair.await_status("host1", "the pair process is not running");
     pair.await_status("host2", "peer host1 is down");
-    pair.succeeds("host1", "systole pair");
+    // A start copes with a lost brace, as keepalived does.
+    pair.succeeds("host1", "sed -i '$d' FILE && systole keepalived");
     pair.await_master("host1");
 }
 
@@ -436,6 +437,11 @@ fn reloads_in_place() {
     for (line, master) in [
         ("crm node standby", "host2"),
         ("crm -w node online", "host1"),
+        (
+            "crm -w resource stop reloads_in_place-vrrp && systole pair",
+            "host2",
+        ),
+        ("crm -w resource start reloads_in_place-vrrp", "host1"),
         (
             "crm resource param reloads_in_place-vrrp set priority 10",
             "host2",

@@ -1,5 +1,6 @@
 //! Reads the keepalived.conf of one host of a pair.
 
+use systole_host::pair::log;
 use systole_host::pair_control::{SavedOptions, has_keepalived_unit};
 
 use crate::cmd::import::{alerts_directory, hostname, import_failure, local_context, read_source};
@@ -8,12 +9,50 @@ use crate::import::{self, ImportContext, ImportFormat, ImportResult, Note, PairS
 use crate::language::Document;
 use crate::terms::CrmExit;
 
+const MAX_REPAIRS: usize = 20;
 pub(super) const DEFAULT_FILE: &str = "/etc/keepalived/keepalived.conf";
 
 pub(super) fn read(
     options: &SavedOptions,
     node: &str,
     existing: Option<&Document>,
+) -> Result<ImportResult, Failure> {
+    read_with(options, node, existing, |_, _| false)
+}
+
+/// Reads as much as possible, because a process that starts has no configuration to keep.
+pub(super) fn read_leniently(options: &SavedOptions) -> Result<ImportResult, Failure> {
+    let mut repairs = 0..MAX_REPAIRS;
+    let mut imported = read_with(options, &hostname(), None, |text, error| {
+        log(&error.to_string());
+        let mut lines: Vec<&str> = text.lines().collect();
+        match lines.get_mut((error.at.line as usize).saturating_sub(1)) {
+            _ if error.message.starts_with("the block")
+                && error.message.ends_with("never closed") =>
+            {
+                lines.push("}")
+            }
+            Some(line) if error.at.file == options.file => *line = "",
+            _ => return false,
+        }
+        *text = lines.join("\n") + "\n";
+        repairs.next().is_some()
+    })?;
+    while let Err((id, why)) = imported.pair.check() {
+        log(&format!("{id} is left out: {why}"));
+        let id = id.to_owned();
+        imported.pair.instances.retain(|_, it| it.id != id);
+        imported.pair.servers.remove(&id);
+    }
+    Ok(imported)
+}
+
+/// `repair` may change the text after an error, and returns whether to try again.
+fn read_with(
+    options: &SavedOptions,
+    node: &str,
+    existing: Option<&Document>,
+    mut repair: impl FnMut(&mut String, &import::BlockSyntaxError) -> bool,
 ) -> Result<ImportResult, Failure> {
     let mut source = read_source(&options.file, Some(ImportFormat::Keepalived))?;
     source.node = Some(format!(
@@ -32,7 +71,12 @@ pub(super) fn read(
         existing,
         ..local_context(node, &alerts)
     };
-    import::import(&[source], &context).map_err(import_failure)
+    loop {
+        match import::import(std::slice::from_ref(&source), &context) {
+            Err(error) if repair(&mut source.text, &error) => {}
+            result => return result.map_err(import_failure),
+        }
+    }
 }
 
 /// Checks the values, and names the line of a wrong one's block.

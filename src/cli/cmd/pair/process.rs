@@ -261,7 +261,13 @@ impl KeepalivedArgs {
     /// Reads the file. Mistakes that are not `known` from the running configuration make a reload fail.
     fn load(&self, known: &mut Option<Vec<String>>) -> Result<Loaded, String> {
         let (options, is_observed) = self.options();
-        let imported = read(&options, self.host_only).map_err(|it| describe(&it))?;
+        let imported = read(&options, self.host_only).or_else(|failure| {
+            let rest =
+                (known.is_none() && !self.load_only).then(|| file::read_leniently(&options).ok());
+            rest.flatten()
+                .filter(|it| !is_empty(it))
+                .ok_or_else(|| describe(&failure))
+        })?;
         let is_new = |key| {
             known.as_ref().is_some_and(|it| !it.contains(&key)) && !options.accepted.contains(&key)
         };
@@ -309,7 +315,7 @@ impl KeepalivedArgs {
 fn read(options: &SavedOptions, may_be_empty: bool) -> Result<ImportResult, Failure> {
     let imported = file::read(options, &hostname(), None)?;
     file::check(&imported)?;
-    if !may_be_empty && imported.pair.instances.is_empty() && imported.pair.servers.is_empty() {
+    if !may_be_empty && is_empty(&imported) {
         return Err(Failure::new(
             CrmExit::DATA,
             format!(
@@ -319,4 +325,8 @@ fn read(options: &SavedOptions, may_be_empty: bool) -> Result<ImportResult, Fail
         ));
     }
     Ok(imported)
+}
+
+fn is_empty(imported: &ImportResult) -> bool {
+    imported.pair.instances.is_empty() && imported.pair.servers.is_empty()
 }
