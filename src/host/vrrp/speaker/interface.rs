@@ -35,9 +35,14 @@ impl<O: SpeakerOwner> Speaker<O> {
         self.source_lost_us = source
             .is_none()
             .then(|| self.source_lost_us.unwrap_or_else(boot_us));
+        // After a flush, a restored virtual address would become the primary one.
+        let is_flushed = || {
+            *self.machine.state() == State::Master
+                && lease::find_present(self.param.all_addresses(), &snapshot).is_none()
+        };
         let is_tolerated = self
             .source_lost_us
-            .is_some_and(|since| boot_us() < since + SOURCE_GRACE_US);
+            .is_some_and(|since| boot_us() < since + SOURCE_GRACE_US && !is_flushed());
         if is_tolerated {
             self.recheck_us = Some(boot_us() + RECHECK_INTERVAL_US);
         }
