@@ -33,6 +33,7 @@ use crate::{
     rpc::{ClusterStatus, Paths},
     shell::Shell,
     terms::CrmExit,
+    xml::Element,
 };
 use keepalived::Keepalived;
 pub use process::{KeepalivedArgs, called_as};
@@ -239,7 +240,12 @@ fn plan(shell: &mut Shell, options: &SavedOptions) -> Result<Change, Failure> {
         .apply_to(&mut session.document)
         .map_err(import_failure)?
         .removed;
-    let (new, old) = (Cib::new(session.changed()), session.base);
+    let (mut root, old) = (session.changed(), session.base);
+    keep_operator_settings(
+        root.child_or_new("configuration").child_or_new("resources"),
+        &old,
+    );
+    let new = Cib::new(root);
     pair::check_change(&old, &new, Membership::Single)
         .map_err(|why| Failure::new(CrmExit::UNSAFE, format!("nothing was changed: {why}")))?;
     report_findings(
@@ -248,6 +254,36 @@ fn plan(shell: &mut Shell, options: &SavedOptions) -> Result<Change, Failure> {
         false,
     )?;
     Ok(Change { old, new, removed })
+}
+
+/// Keeps resources stopped or unmanaged, although the import has replaced their definitions.
+fn keep_operator_settings(parent: &mut Element, old: &Cib) {
+    for it in parent
+        .children_mut()
+        .filter(|it| matches!(it.tag(), "primitive" | "group" | "clone"))
+    {
+        keep_operator_settings(it, old);
+        let before = it.id().and_then(|id| old.section("resources")?.find_id(id));
+        for set in before
+            .into_iter()
+            .flat_map(|it| it.children_named("meta_attributes"))
+        {
+            for pair in set.children().filter(|it| {
+                matches!(
+                    it.get("name"),
+                    Some("target-role" | "is-managed" | "maintenance")
+                )
+            }) {
+                if pair.id().is_some_and(|id| it.find_id(id).is_none()) {
+                    let own = it.child_or_new("meta_attributes");
+                    if own.id().is_none() {
+                        own.set("id", set.id().unwrap_or_default());
+                    }
+                    own.push(pair.clone());
+                }
+            }
+        }
+    }
 }
 
 /// Returns the ids of the removed resources.
@@ -442,7 +478,11 @@ fn roll_back(shell: &mut Shell, old: &Cib) {
 fn report_elections(shell: &mut Shell) -> Result<(), Failure> {
     let deadline = Mono::now().plus(ELECTION_TIMEOUT_MS);
     let mut elections = pair::elections(&facts_of(&shell.cib()?));
-    while elections.iter().any(|(_, it)| *it == Election::Listening) && Mono::now() < deadline {
+    while elections
+        .iter()
+        .any(|(_, it)| !matches!(it, Election::Decided(_)))
+        && Mono::now() < deadline
+    {
         std::thread::sleep(POLL_INTERVAL);
         elections = pair::elections(&facts_of(&shell.cib()?));
     }
@@ -451,7 +491,9 @@ fn report_elections(shell: &mut Shell) -> Result<(), Failure> {
             Election::Decided(status) => shell.print_line(&format!("{id}: {status}"))?,
             Election::Listening => shell.print_line(&format!("{id}: listening for a master"))?,
             Election::Impaired(status) => shell.warn(&format!("{id}: {status}")),
-            Election::NotRunning => shell.warn(&format!("{id} has failed; see `crm explain {id}`")),
+            Election::NotRunning => {
+                shell.warn(&format!("{id} is suspended; see `crm explain {id}`"))
+            }
         }
     }
     Ok(())

@@ -91,7 +91,9 @@ impl Peers {
                 _ if now.since(*at) >= TIMEOUT_MS => "is down or stopped".to_owned(),
                 (_, Some((what, _))) => format!("has other {what}"),
                 ("mismatched", _) => "drops adverts, because its settings differ".into(),
-                ("master", _) if own.state == "master" => "is master too".into(),
+                ("master", _) if own.state == "master" && now.since(*at) < TIMEOUT_MS / 4 => {
+                    "is master too".into()
+                }
                 ("master" | "backup", _) => {
                     return (
                         format!("peer {host} is {} (priority {})", it.state, it.priority),

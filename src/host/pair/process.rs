@@ -293,6 +293,23 @@ impl Host {
             .await;
         self.instances.notifier.configure(&config).await;
         self.checks.configure(&config.checks);
+        // The node is probably in standby. If not, the daemon starts the new resources.
+        if !self.config.instances.is_empty()
+            && self
+                .config
+                .instances
+                .values()
+                .all(|it| self.suspended.contains(&it.id))
+        {
+            for it in config
+                .instances
+                .values()
+                .filter(|it| self.suspended.insert(it.id.clone()))
+            {
+                let _ = File::create(self.dir.join(SUSPENDED).join(&it.id));
+                let _ = File::create(self.data.join(STORED_SUSPENDED).join(&it.id));
+            }
+        }
         self.config = config;
         self.update().await;
         if is_observed && self.publisher.is_none() {
@@ -414,6 +431,9 @@ impl Host {
             let _ = fs::remove_file(self.data.join(STORED_SUSPENDED).join(id));
         }
         let event = if is_shutdown {
+            // One at a time, the rest of a sync group would first become backup.
+            self.suspended
+                .extend(self.config.instances.values().map(|it| it.id.clone()));
             NotifyEvent::Stop
         } else {
             NotifyEvent::Backup

@@ -653,7 +653,13 @@ impl<O: SpeakerOwner> Speaker<O> {
 
     /// Publishes status changes to the cluster.
     fn publish_status(&mut self) {
-        let state = self.machine.state();
+        let state = match self.machine.state() {
+            // Its first advert is not overdue yet.
+            State::Contested(_) if self.param.is_pair && self.last_master.is_none() => {
+                &State::Backup(None)
+            }
+            state => state,
+        };
         if *state == State::Ended || self.is_resuming {
             return;
         }
