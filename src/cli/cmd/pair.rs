@@ -78,9 +78,9 @@ pub struct PairArgs {
     /// Change nothing, and fail if the file has a mistake or a line that would not work
     #[arg(long)]
     check: bool,
-    /// Only make the resources show what the pair process runs.
+    /// Only make the resources show the file, if it still has this fingerprint.
     #[arg(long, hide = true)]
-    update_resources: bool,
+    update_resources: Option<String>,
 }
 
 impl PairArgs {
@@ -144,7 +144,11 @@ fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
     let data = Paths::from_env().data;
     let saved = SavedOptions::load(&data);
     let mut options = args.options(saved.as_ref())?;
-    if args.update_resources {
+    if let Some(running) = &args.update_resources {
+        await_daemon(shell)?;
+        if file::read(&options, &hostname(), None)?.pair.fingerprint() != *running {
+            return Ok(());
+        }
         return update_resources(shell, &options).map(drop);
     }
     if let Some(vip) = &args.vip {
@@ -234,7 +238,7 @@ fn plan(shell: &mut Shell, options: &SavedOptions) -> Result<Change, Failure> {
     let (cib, cluster) = await_daemon(shell)?;
     let mut session = ConfigSession::new(cib);
     let imported = file::read(options, &sole_node(&cluster)?, Some(&session.document))?;
-    // The file may have been edited since the process read it.
+
     file::check(&imported)?;
     let removed = imported
         .apply_to(&mut session.document)

@@ -179,10 +179,18 @@ impl Instance {
 }
 
 impl Config {
+    /// Returns a digest of what a change of the resources can affect.
+    #[doc(hidden)]
+    pub fn fingerprint(&self) -> String {
+        let instances = Vec::from_iter(self.instances.values().map(|it| (&it.id, it.priority)));
+        crate::xml::digest::bytes(format!("{instances:?}{:?}", self.servers.keys()).as_bytes())
+    }
+
     /// Checks the parameters without looking at the host.
     ///
     /// # Errors
     /// Returns the resource id and the reason.
+    #[doc(hidden)]
     pub fn check(&self) -> Result<(), (&str, String)> {
         let mut routers = BTreeMap::new();
         for (name, it) in &self.instances {

@@ -315,7 +315,9 @@ impl Host {
         if is_observed && self.publisher.is_none() {
             self.publisher = Some(Publisher::start(self.env.clone()).await);
         }
-        self.publisher.iter().for_each(Publisher::on_reload);
+        self.publisher
+            .iter()
+            .for_each(|it| it.on_reload(&self.config));
     }
 
     async fn update(&mut self) {

@@ -23,7 +23,8 @@ pub(super) struct Publisher {
     pub(super) attributes: watch::Sender<Attributes>,
     pub(super) peers: Option<PeerSocket>,
     updater: JoinHandle<()>,
-    reloads: watch::Sender<()>,
+    /// The fingerprint of the running configuration.
+    reloads: watch::Sender<String>,
 }
 
 fn hello(config: &Config, it: &Running) -> Hello {
@@ -54,8 +55,8 @@ impl Publisher {
     }
 
     /// Has the daemon's resources follow the file.
-    pub(super) fn on_reload(&self) {
-        self.reloads.send_replace(());
+    pub(super) fn on_reload(&self, config: &Config) {
+        self.reloads.send_replace(config.fingerprint());
     }
 
     pub(super) fn greet_peers(&self, config: &Config, instances: &Instances) {
@@ -140,11 +141,12 @@ impl Publisher {
     }
 }
 
-async fn update_resources(mut reloads: watch::Receiver<()>) {
+async fn update_resources(mut reloads: watch::Receiver<String>) {
     while reloads.changed().await.is_ok() {
         let mut spec = ProcessSpec::new("/proc/self/exe")
             .arg("pair")
             .arg("--update-resources")
+            .arg(reloads.borrow().as_str())
             .timeout(Duration::from_secs(60));
         (spec.called, spec.env) = (Some("systole".into()), std::env::vars_os().collect());
         if process::run(spec, std::future::pending()).await.how != ProcessExit::Exited(0) {
