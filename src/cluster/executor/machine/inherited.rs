@@ -78,12 +78,10 @@ impl InheritedResources {
             .take(&command.op.rsc)
             .filter(|it| it.0 != command.agent);
         let is_stopped = outcome.rc == OcfExit::NOT_RUNNING;
+        // The previous agent may have been the mistake.
+        let is_rejected = matches!(outcome.rc.0, 2 | 5 | 6);
         let next = match (op.configured.take(), previous) {
-            (Some(it), _)
-                if is_stopped || it.0 != command.agent && outcome.rc == OcfExit::NOT_INSTALLED =>
-            {
-                it
-            }
+            (Some(it), _) if is_stopped || it.0 != command.agent && is_rejected => it,
             (None, Some((agent, mut params))) if !matches!(outcome.rc.effective().0, 0 | 8) => {
                 params.retain(|it| !is_meta(&it.0));
                 params.extend(command.params.iter().filter(|it| is_meta(&it.0)).cloned());

@@ -53,3 +53,11 @@ fn previous_agent_is_asked_if_the_new_one_finds_nothing() {
         );
     }
 }
+
+#[test]
+fn rejection_by_the_previous_agent_does_not_count() {
+    let mut harness = restarted();
+    harness.execute(0, "db_monitor_0", "agent=ocf:x:Y port=2");
+    harness.finish_run(0, 1, 7);
+    assert_eq!(harness.finish_run(0, 2, 6), "run 3 db monitor port=2");
+}
