@@ -20,6 +20,8 @@ pub struct Config {
     pub servers: BTreeMap<String, Server>,
     /// The static addresses, routes and rules.
     pub statics: Vec<Entry>,
+    /// Whether they outlast the process, because a cluster's own network may depend on them.
+    pub keeps_statics: bool,
     /// The FIFOs and their readers.
     pub fifos: BTreeMap<String, Option<Command>>,
     /// Runs before anything starts.

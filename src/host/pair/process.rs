@@ -204,7 +204,7 @@ async fn serve(
             () = host.checks.changed() => host.update().await,
             Some(input) = inputs.recv() => match input {
                 Input::Request(Request::Stop, client) => {
-                    host.config.statics.clear();
+                    if !host.config.keeps_statics { host.config.statics.clear(); }
                     break client;
                 }
                 Input::Request(Request::Retire, client) => {

@@ -283,6 +283,7 @@ impl KeepalivedArgs {
                 .collect(),
         );
         let mut config = imported.pair;
+        config.keeps_statics = self.host_only;
         config.namespace = self.namespace.clone().or(config.namespace);
         match (self.vrrp, self.check) {
             (true, false) => config.servers.clear(),
