@@ -94,6 +94,7 @@ const ACCEPTED: &[Accepted] = &[
             "HA_SBIN_DIR",
             "SYSTOLE_DIR",
             "SYSTOLE_NODE",
+            "PYTHONWARNINGS",
             "OCF_RESKEY_CRM_meta_op_target_rc",
         ],
         applies: |it, _| it.pacemaker.is_none(),

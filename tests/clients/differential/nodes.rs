@@ -25,11 +25,12 @@ const SHUTDOWN_LIMIT: Duration = Duration::from_secs(25);
 
 /// The cluster options at the start, for both stacks. Pacemaker would otherwise wait 20 s for an
 /// existing DC, and run fewer actions at once on a busy machine. `node-loss-timeout` is Systole's
-/// equivalent of Corosync's token timeout.
+/// equivalent of Corosync's token timeout. Readiness checks would call agents at arbitrary steps.
 const OPTIONS: &str = r#"<crm_config><cluster_property_set id="cib-bootstrap-options">
 <nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="false"/>
 <nvpair id="deadtime" name="dc-deadtime" value="4s"/>
 <nvpair id="loss" name="node-loss-timeout" value="5s"/>
+<nvpair id="readiness" name="readiness-interval" value="0"/>
 <nvpair id="load" name="load-threshold" value="0%"/>
 <nvpair id="actions" name="node-action-limit" value="30"/>
 </cluster_property_set></crm_config>"#;
