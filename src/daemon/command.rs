@@ -376,6 +376,12 @@ impl JoinArgs {
     /// Starts the node that has joined, and returns the output. `former` holds its old data.
     fn finish(&self, paths: &Paths, former: Option<&Path>) -> Result<String, Failure> {
         let config = NodeConfig::load(paths).map_err(rpc_failure)?;
+        // Otherwise keepalived.service would claim the cluster's addresses at the next boot.
+        if let Some(former) =
+            former.filter(|it| systole_host::pair_control::SavedOptions::path(it).exists())
+        {
+            build_runtime()?.block_on(systole_host::pair_control::retire(former));
+        }
         let started = self.setup.start_unit(self.node.dir.as_deref())?;
         if started && !self.setup.force {
             join_check::verify(paths, &config)?;
