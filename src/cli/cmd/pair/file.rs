@@ -1,5 +1,8 @@
 //! Reads the keepalived.conf of one host of a pair.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use systole_host::pair::log;
 use systole_host::pair_control::{SavedOptions, has_keepalived_unit};
 
@@ -32,8 +35,8 @@ pub(super) fn read_leniently(options: &SavedOptions) -> Result<ImportResult, Fai
             {
                 lines.push("}")
             }
-            Some(line) if error.at.file == options.file => *line = "",
-            _ => return false,
+            Some(line) => *line = "",
+            None => return false,
         }
         *text = lines.join("\n") + "\n";
         repairs.next().is_some()
@@ -47,7 +50,7 @@ pub(super) fn read_leniently(options: &SavedOptions) -> Result<ImportResult, Fai
     Ok(imported)
 }
 
-/// `repair` may change the text after an error, and returns whether to try again.
+/// `repair` may change the text of the file with an error, and returns whether to try again.
 fn read_with(
     options: &SavedOptions,
     node: &str,
@@ -62,18 +65,38 @@ fn read_with(
     let alerts = alerts_directory();
     let has_unit_name =
         has_keepalived_unit() || !std::path::Path::new("/run/systemd/system").is_dir();
+    let (local, texts) = (local_context(node, &alerts), RefCell::new(BTreeMap::new()));
+    let include = |from: &str, pattern: &str| {
+        let mut files = (local.include)(from, pattern)?;
+        for it in &mut files {
+            it.text = texts
+                .borrow_mut()
+                .entry(it.file.clone())
+                .or_insert_with(|| it.text.clone())
+                .clone();
+        }
+        Ok(files)
+    };
     let context = ImportContext {
+        include: &include,
         pair: Some(PairSettings {
             file: &options.file,
             probes: !options.no_probe,
             has_unit_name,
         }),
         existing,
-        ..local_context(node, &alerts)
+        ..local
     };
     loop {
         match import::import(std::slice::from_ref(&source), &context) {
-            Err(error) if repair(&mut source.text, &error) => {}
+            Err(error)
+                if repair(
+                    texts
+                        .borrow_mut()
+                        .get_mut(&error.at.file)
+                        .unwrap_or(&mut source.text),
+                    &error,
+                ) => {}
             result => return result.map_err(import_failure),
         }
     }
