@@ -408,7 +408,10 @@ fn needs_no_daemon() {
     pair.await_status("host1", "the pair process is not running");
     pair.await_status("host2", "peer host1 is down");
     // A start copes with a lost brace, as keepalived does.
-    pair.succeeds("host1", "sed -i '$d' FILE && systole keepalived");
+    pair.succeeds(
+        "host1",
+        "sed '$d' FILE > /run/part && echo include /run/part > FILE && systole keepalived",
+    );
     pair.await_master("host1");
 }
 
@@ -449,6 +452,14 @@ fn reloads_in_place() {
         ("systole pair", "host1"),
     ] {
         pair.expect(line, master, GAP_MS, || drop(pair.succeeds("host1", line)));
+    }
+    // Any changed parameter applies, also after a restart.
+    for line in [
+        "crm -w resource param reloads_in_place-vrrp set excluded 10.77.0.102",
+        "kill $(cat /run/keepalived.pid); flock /run/keepalived.systole true; systole keepalived",
+    ] {
+        pair.succeeds("host1", line);
+        pair.wait(line, || lab.holders([10, 77, 0, 102].into()) == ["host1"]);
     }
 }
 
@@ -545,8 +556,10 @@ fn gains_a_witness() {
         pair.succeeds("host3", &format!("systole join {}", token.trim()));
         pair.nodes.start_daemon("host3").unwrap();
         let token = pair.succeeds("host1", "systole token --short");
-        let join = format!("systole stop && systole join --rejoin {}", token.trim());
-        pair.succeeds("host2", &join);
+        let join = format!("systole join --no-start --rejoin {}", token.trim());
+        script(&lab, "systemctl", "echo \"$*\" >> /run/systemctl.log");
+        let units = "mount -t tmpfs units /etc/systemd && mkdir -p /etc/systemd/system /run/systemd/system && touch /etc/systemd/system/systole-pair.service";
+        pair.succeeds("host2", &format!("systole stop && unshare -m sh -c '{units} && {join}' && rm -r /run/systemd && grep disable /run/systemctl.log"));
         pair.nodes.start_daemon("host2").unwrap();
         pair.await_status("host1", "Votes: host1, host3 (witness), host2\n");
         for line in [

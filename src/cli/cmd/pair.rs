@@ -149,7 +149,7 @@ fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
         if file::read(&options, &hostname(), None)?.pair.fingerprint() != *running {
             return Ok(());
         }
-        return update_resources(shell, &options).map(drop);
+        return update_resources(shell, &options, Overrides::Keep).map(drop);
     }
     if let Some(vip) = &args.vip {
         let template = Template::new(vip, args.peer, args.vrid)?;
@@ -234,7 +234,19 @@ struct Change {
     removed: Vec<String>,
 }
 
-fn plan(shell: &mut Shell, options: &SavedOptions) -> Result<Change, Failure> {
+/// What becomes of parameters that an operator has changed in a resource.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Overrides {
+    /// They stay unless the file changes that resource.
+    Keep,
+    Discard,
+}
+
+fn plan(
+    shell: &mut Shell,
+    options: &SavedOptions,
+    overrides: Overrides,
+) -> Result<Change, Failure> {
     let (cib, cluster) = await_daemon(shell)?;
     let mut session = ConfigSession::new(cib);
     let imported = file::read(options, &sole_node(&cluster)?, Some(&session.document))?;
@@ -248,6 +260,7 @@ fn plan(shell: &mut Shell, options: &SavedOptions) -> Result<Change, Failure> {
     keep_operator_settings(
         root.child_or_new("configuration").child_or_new("resources"),
         &old,
+        overrides,
     );
     let new = Cib::new(root);
     pair::check_change(&old, &new, Membership::Single)
@@ -260,14 +273,30 @@ fn plan(shell: &mut Shell, options: &SavedOptions) -> Result<Change, Failure> {
     Ok(Change { old, new, removed })
 }
 
+fn file_digest(primitive: &Element) -> Option<&str> {
+    let mut params = primitive
+        .children_named("instance_attributes")
+        .flat_map(Element::children);
+    params
+        .find(|it| it.get("name") == Some(pair_control::DIGEST_PARAMETER))?
+        .get("value")
+}
+
 /// Keeps resources stopped or unmanaged, although the import has replaced their definitions.
-fn keep_operator_settings(parent: &mut Element, old: &Cib) {
+fn keep_operator_settings(parent: &mut Element, old: &Cib, overrides: Overrides) {
     for it in parent
         .children_mut()
         .filter(|it| matches!(it.tag(), "primitive" | "group" | "clone"))
     {
-        keep_operator_settings(it, old);
+        keep_operator_settings(it, old, overrides);
         let before = it.id().and_then(|id| old.section("resources")?.find_id(id));
+        if let Some(before) = before.filter(|before| {
+            overrides == Overrides::Keep
+                && file_digest(it).is_some()
+                && file_digest(before) == file_digest(it)
+        }) {
+            it.clone_from(before);
+        }
         for set in before
             .into_iter()
             .flat_map(|it| it.children_named("meta_attributes"))
@@ -291,11 +320,15 @@ fn keep_operator_settings(parent: &mut Element, old: &Cib) {
 }
 
 /// Returns the ids of the removed resources.
-fn update_resources(shell: &mut Shell, options: &SavedOptions) -> Result<Vec<String>, Failure> {
+fn update_resources(
+    shell: &mut Shell,
+    options: &SavedOptions,
+    overrides: Overrides,
+) -> Result<Vec<String>, Failure> {
     // The pair process updates them too.
     let lock = std::fs::File::open(SavedOptions::path(&Paths::from_env().data))?;
     lock.lock()?;
-    let Change { old, new, removed } = plan(shell, options)?;
+    let Change { old, new, removed } = plan(shell, options, overrides)?;
     if old.configuration() != new.configuration() {
         shell.access.comment_on("systole pair");
         shell.access.apply_patch(old.root(), new.root())?;
@@ -310,17 +343,19 @@ fn apply_again(
     data: &Path,
 ) -> Result<Vec<String>, Failure> {
     start(shell, options, data)?;
-    Ok(update_resources(shell, options).unwrap_or_else(|failure| {
-        shell.warn(&format!(
-            "the file is in effect, but `crm status` does not show that yet: {failure}"
-        ));
-        Vec::new()
-    }))
+    Ok(
+        update_resources(shell, options, Overrides::Discard).unwrap_or_else(|failure| {
+            shell.warn(&format!(
+                "the file is in effect, but `crm status` does not show that yet: {failure}"
+            ));
+            Vec::new()
+        }),
+    )
 }
 
 /// Makes this node one host of a pair. On a failure, restores the previous configuration.
 fn set_up(shell: &mut Shell, options: &SavedOptions, data: &Path) -> Result<Vec<String>, Failure> {
-    let Change { old, new, removed } = plan(shell, options)?;
+    let Change { old, new, removed } = plan(shell, options, Overrides::Discard)?;
     std::fs::create_dir_all(run_dir(PID_FILE))?;
     for id in &removed {
         hand_over_routes(&old, id)?;

@@ -13,6 +13,7 @@ mod log;
 mod checks;
 mod mail;
 mod notifier;
+mod overrides;
 mod peers;
 mod routes;
 mod servers;

@@ -20,6 +20,7 @@ use super::inputs::{self, Input, MAIL_FIFO};
 use super::instances::Instances;
 use super::log::log;
 use super::notifier::{Notifier, Subject};
+use super::overrides::Overrides;
 use super::servers::{self, Servers};
 use super::status::Publisher;
 use crate::clock::Mono;
@@ -157,6 +158,7 @@ struct Host {
     checks: Checks,
     servers: watch::Sender<Servers>,
     suspended: BTreeSet<String>,
+    overrides: Overrides,
     publisher: Option<Publisher>,
     /// Why the last reload failed.
     refusal: Option<String>,
@@ -274,6 +276,7 @@ impl Host {
             data: setup.data.clone(),
             publisher: None,
             refusal: None,
+            overrides: Overrides::default(),
             dir,
             env,
         })
@@ -310,14 +313,16 @@ impl Host {
                 let _ = File::create(self.data.join(STORED_SUSPENDED).join(&it.id));
             }
         }
+        let fingerprint = config.fingerprint();
         self.config = config;
+        self.overrides.reapply(&mut self.config);
         self.update().await;
         if is_observed && self.publisher.is_none() {
             self.publisher = Some(Publisher::start(self.env.clone()).await);
         }
         self.publisher
             .iter()
-            .for_each(|it| it.on_reload(&self.config));
+            .for_each(|it| it.on_reload(&fingerprint));
     }
 
     async fn update(&mut self) {
@@ -392,26 +397,14 @@ impl Host {
                 self.configure(loaded?).await;
             }
             Request::Suspensions { is_shutdown } => self.follow_suspensions(is_shutdown).await,
-            Request::Adjust(id, env) => {
-                let priority = env
-                    .get("OCF_RESKEY_priority")
-                    .and_then(|it| it.parse().ok());
-                if let Some((it, priority)) = self
-                    .config
-                    .instances
-                    .values_mut()
-                    .find(|it| it.id == id)
-                    .zip(priority)
-                {
-                    it.priority = priority;
+            Request::Adjust(id, base, params) => {
+                match self.overrides.set(&mut self.config, &id, &base, params) {
+                    Ok(true) => self.update().await,
+                    Ok(false) => {}
+                    Err(why) => log(&format!(
+                        "the parameters of {id} were refused, and the running ones stay: {why}"
+                    )),
                 }
-                if let Some(it) = self.config.servers.get_mut(&id) {
-                    it.params.insert(
-                        "drained".into(),
-                        env.get("OCF_RESKEY_drained").cloned().unwrap_or_default(),
-                    );
-                }
-                self.update().await;
             }
         }
         Ok(self

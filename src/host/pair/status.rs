@@ -55,8 +55,8 @@ impl Publisher {
     }
 
     /// Has the daemon's resources follow the file.
-    pub(super) fn on_reload(&self, config: &Config) {
-        self.reloads.send_replace(config.fingerprint());
+    pub(super) fn on_reload(&self, fingerprint: &str) {
+        self.reloads.send_replace(fingerprint.to_owned());
     }
 
     pub(super) fn greet_peers(&self, config: &Config, instances: &Instances) {

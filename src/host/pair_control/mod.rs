@@ -34,6 +34,8 @@ pub use service::{has_keepalived_unit, retire, spawn, start, start_once, stop};
 pub const PID_FILE: &str = "/run/keepalived.pid";
 /// The parameter that marks a resource as a view of the pair process.
 pub const FILE_PARAMETER: &str = "pair_file";
+/// The parameter with the [`digest`] of the parameters that the file gave the resource.
+pub const DIGEST_PARAMETER: &str = "pair_digest";
 /// Starts the name of the node attribute that says what is wrong with an instance's peer.
 pub const PEER_ATTRIBUTE: &str = "#vrrp-peer-";
 /// The node attribute that says why the running configuration is not that of the file.
@@ -90,8 +92,8 @@ pub enum Request {
         /// Whether the node is shutting down.
         is_shutdown: bool,
     },
-    /// The parameters of the resource with this id have changed.
-    Adjust(String, Env),
+    /// Use the parameters of a resource: its id, its [`DIGEST_PARAMETER`] and the others.
+    Adjust(String, String, Env),
     /// Resign and exit.
     Stop,
     /// Like `Stop`, but leave the virtual servers to the cluster, and the static entries in place.
@@ -100,6 +102,14 @@ pub enum Request {
 
 /// The node attributes, or why the request was refused.
 pub type Response = Result<Attributes, String>;
+
+/// Identifies the parameters of an instance or a virtual server.
+pub fn digest(params: &Env) -> String {
+    let set = params.iter().filter(|it| !it.1.is_empty());
+    crate::xml::digest::bytes(
+        String::from_iter(set.flat_map(|(name, value)| [name, "=", value, "\n"])).as_bytes(),
+    )
+}
 
 /// Returns the run directory of the process with this PID file.
 pub fn run_dir(pid_file: impl AsRef<Path>) -> PathBuf {

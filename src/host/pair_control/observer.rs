@@ -8,7 +8,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::{
-    FILE_PARAMETER, PID_FILE, Request, STORED_SUSPENDED, SUSPENDED, SavedOptions, run_dir, send,
+    DIGEST_PARAMETER, FILE_PARAMETER, PID_FILE, Request, STORED_SUSPENDED, SUSPENDED, SavedOptions,
+    digest, run_dir, send,
 };
 use crate::ocf::attributes::{Attributes, send_updates};
 use crate::ocf::{self, Env, OcfError};
@@ -29,9 +30,19 @@ pub(crate) async fn observe(action: &str, env: &Env) -> Option<Result<(), OcfErr
         dir.join(SUSPENDED).join(id),
         data.join(STORED_SUSPENDED).join(id),
     );
+    let params = env.iter().filter_map(|(name, value)| {
+        Some((name.strip_prefix("OCF_RESKEY_")?.to_owned(), value.clone()))
+    });
+    let mut params: Env = params
+        .filter(|it| it.0 != FILE_PARAMETER && !it.0.to_lowercase().starts_with("crm_"))
+        .collect();
+    let base = params.remove(DIGEST_PARAMETER).unwrap_or_default();
+    let is_changed = digest(&params) != base;
+    let adjust = Request::Adjust(id.to_owned(), base, params);
     let request = match action {
         "validate-all" => return None,
         "start" | "migrate_from" => {
+            send(&dir, &adjust, TIMEOUT).await;
             let _ = (fs::remove_file(marker), fs::remove_file(stored));
             Request::Suspensions { is_shutdown: false }
         }
@@ -49,8 +60,10 @@ pub(crate) async fn observe(action: &str, env: &Env) -> Option<Result<(), OcfErr
             let response = send(&dir, &Request::Suspensions { is_shutdown }, TIMEOUT).await;
             return Some(response.transpose().map(drop).map_err(OcfError::error));
         }
-        "reload" | "reload-agent" => Request::Adjust(id.to_owned(), env.clone()),
+        "reload" | "reload-agent" => adjust,
         _ if marker.exists() => return Some(Err(OcfError::new(OcfExit::NOT_RUNNING, ""))),
+        // A restarted process knows only the file.
+        _ if is_changed => adjust,
         _ if !env.contains_key("OCF_RESKEY_vrid") => return Some(Ok(())),
         _ => Request::Status,
     };

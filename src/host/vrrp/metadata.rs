@@ -211,9 +211,8 @@ const PARAMETERS: &[Parameter] = &[
         None,
         "File that configures it in a pair",
         "Set by systole pair. The pair process then does the work, as this file says; the resource \
-         shows its state, and stopping the resource suspends it. Of the other parameters, only a \
-         change of priority has an effect, until the next reload.",
-    ).reloadable(),
+         shows its state, and stopping the resource suspends it.",).reloadable(),
+    parameter("pair_digest", "string", None, "Digest of the file's parameters", "Set by systole pair. A change of another parameter lasts until the file changes this resource.").reloadable(),
     parameter(
         "fault",
         "string",

@@ -7,7 +7,7 @@ use systole_host::ocf::Env;
 use systole_host::pair::config::{
     self, Check, Command, Config, Entry, Mail, Notifications, Server,
 };
-use systole_host::pair_control::FILE_PARAMETER;
+use systole_host::pair_control::{DIGEST_PARAMETER, FILE_PARAMETER, digest};
 
 use super::alert::{self, MailSubjects};
 use super::params::{Params, format_pairs};
@@ -147,9 +147,10 @@ fn globals(host: &HostConfig) -> Config {
 
 impl Writer<'_> {
     fn primitive(&self, id: &str, agent: &str, params: &Params, interval_s: u32) -> String {
+        let digest = digest(&to_env(params.clone()));
         let (params, file) = (format_pairs(params), value_text(self.settings.file));
         format!(
-            "primitive {id} ocf:systole:{agent} params {params} {FILE_PARAMETER}={file} {} {META}",
+            "primitive {id} ocf:systole:{agent} params {params} {FILE_PARAMETER}={file} {DIGEST_PARAMETER}={digest} {} {META}",
             operations(Some(interval_s))
         )
     }
