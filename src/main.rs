@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
-use systole::{agents, balance, cli, daemon, demo, sbd, vip, vrrp, web};
+use systole::{balance, cli, daemon, demo, sbd, vip, vrrp, web};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -314,6 +314,7 @@ fn dispatch() -> ExitCode {
         systole_cli::cmd::pair::called_as,
         vip::called_as,
         run_virtual_server_agent,
+        systole_host::balance::director::called_as,
         vrrp::called_as,
         cli::cmd::simulate::called_as,
         demo::dispatch,
@@ -375,7 +376,7 @@ fn dispatch() -> ExitCode {
                 .first()
                 .map(|n| n.to_string_lossy().into_owned())
                 .unwrap_or_default();
-            let known = agents::NATIVE.join(", ");
+            let known = systole_cluster::agents::ALL_NATIVE.join(", ");
             eprintln!("systole agent: there is no agent `{name}`; built-in agents: {known}");
             ExitCode::from(5)
         }

@@ -90,6 +90,18 @@ pub const NATIVE: [&str; 5] = [
     "vrrp",
 ];
 
+/// All such agents. The length of [`NATIVE`] is part of the released interface.
+#[doc(hidden)]
+pub const ALL_NATIVE: [&str; 7] = [
+    "Addresses",
+    "Director",
+    "IPaddr2",
+    "VirtualServer",
+    "ethmonitor",
+    "linkmonitor",
+    "vrrp",
+];
+
 /// Fence agents built into this binary.
 pub const NATIVE_FENCE: [&str; 1] = ["fence_sbd"];
 
@@ -118,7 +130,7 @@ pub fn install(dir: &Path, program: &Path) -> Result<(), InstallError> {
     for (name, text) in ALERT {
         write(&alert.join(name), text)?;
     }
-    for name in NATIVE {
+    for name in ALL_NATIVE {
         link(&ocf.join(name), program)?;
     }
     for name in NATIVE_FENCE {

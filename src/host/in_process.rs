@@ -40,6 +40,8 @@ static JOBS: LazyLock<mpsc::Sender<Job>> = LazyLock::new(start_thread);
 pub enum InProcessKind {
     /// `IPaddr2`.
     Address,
+    /// `Addresses`.
+    AddressList,
     /// `VirtualServer`.
     VirtualServer,
     /// `linkmonitor`; only its monitor.
@@ -55,6 +57,7 @@ impl InProcessKind {
     fn from_type(kind: &str) -> Option<Self> {
         match kind {
             "IPaddr2" => Some(Self::Address),
+            vip::list::AGENT => Some(Self::AddressList),
             "VirtualServer" => Some(Self::VirtualServer),
             "linkmonitor" | "ethmonitor" => Some(Self::LinkMonitor),
             "vrrp" => Some(Self::Vrrp),
@@ -67,7 +70,7 @@ impl InProcessKind {
         provider == Some("systole")
             && matches!(
                 Self::from_type(kind),
-                Some(Self::Address | Self::VirtualServer)
+                Some(Self::Address | Self::AddressList | Self::VirtualServer)
             )
     }
 }
@@ -188,6 +191,7 @@ async fn run_job(job: Job, addresses: Rc<vip::InProcessAgent>) {
     let run = ocf::MESSAGES.scope(Default::default(), async {
         let outcome = match kind {
             InProcessKind::Address => addresses.run(&action, &env).await,
+            InProcessKind::AddressList => addresses.run_list(&action, &env).await,
             InProcessKind::VirtualServer => balance::run_in_process(&action, &env).await,
             _ if action != "monitor" => None,
             InProcessKind::LinkMonitor => Some(Ok(vip::monitor_link_watcher(&env))),

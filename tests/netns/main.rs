@@ -43,6 +43,7 @@ mod health_checks;
 mod impairment;
 mod keepalived_tutorials;
 mod lifecycle;
+mod lists;
 mod login;
 mod many;
 mod masking;
@@ -81,6 +82,7 @@ fn scenarios() -> Vec<Scenario> {
         blocked_ports::SCENARIOS,
         gate::SCENARIOS,
         many::SCENARIOS,
+        lists::SCENARIOS,
         drain::SCENARIOS,
         balance::SCENARIOS,
         health_checks::SCENARIOS,

@@ -50,7 +50,7 @@ fn all_own_agents_pass_ocf_tester() {
     let port = listener.local_addr().expect("bound").port();
     let ours = systole::agents::ocf_scripts().map(|(name, _)| name);
     let mut failed = Vec::new();
-    for agent in ours.chain(systole::agents::NATIVE) {
+    for agent in ours.chain(systole_cluster::agents::ALL_NATIVE) {
         let parameters = match agent {
             "Dummy" | "Stateful" | "HealthCPU" | "HealthIOWait" | "attribute" => Vec::new(),
             "HealthSMART" => vec![format!("smartctl={}/smartctl", place.display())],
@@ -63,6 +63,11 @@ fn all_own_agents_pass_ocf_tester() {
             "notify" => vec!["state_files=absent".to_owned()],
             "portcheck" => vec!["ip=127.0.0.1".to_owned(), format!("port={port}")],
             "process" => vec!["command=/bin/sleep".to_owned(), "args=1000".to_owned()],
+            "Addresses" => vec!["addresses=10.9.0.7,10.9.0.8/24".to_owned()],
+            "Director" => vec![
+                "servers=a 192.0.2.100 80 { protocol TCP; real_server 127.0.0.1 80 { } }"
+                    .to_owned(),
+            ],
             "IPaddr2" => vec!["ip=10.9.0.7".to_owned(), "nic=d0".to_owned()],
             "VirtualServer" => vec![
                 "address=192.0.2.100 80".to_owned(),
@@ -76,7 +81,7 @@ fn all_own_agents_pass_ocf_tester() {
             other => panic!("add test parameters for the agent {other}"),
         };
         let mut tester = match agent {
-            "IPaddr2" | "Routes" | "VirtualServer" | "vrrp" => {
+            "Addresses" | "Director" | "IPaddr2" | "Routes" | "VirtualServer" | "vrrp" => {
                 let mut apart = Command::new("unshare");
                 apart.args(["--net", "sh", "-c", WITH_LINK, "sh", TESTER]);
                 apart

@@ -25,6 +25,7 @@ pub const DESCRIPTION: &str =
 /// Agent types that hold no data. This list and the next two are in lower case.
 const STATELESS_TYPES: &[&str] = &[
     "check",
+    "director",
     "dummy",
     "ethmonitor",
     "haproxy",
@@ -38,7 +39,7 @@ const STATELESS_TYPES: &[&str] = &[
     "vrrp",
 ];
 /// Agent types that add an address without an election.
-const ADDRESS_TYPES: &[&str] = &["ipaddr", "ipaddr2", "ipv6addr"];
+const ADDRESS_TYPES: &[&str] = &["addresses", "ipaddr", "ipaddr2", "ipv6addr"];
 /// Agent types and service names of storage, databases and virtual machines.
 const DATA_TYPES: &[&str] = &[
     "counter",

@@ -683,7 +683,7 @@ impl AgentMetadataCache {
         let mut all = names(root.join(provider));
         if provider == "systole" {
             all.extend(agents::ocf_scripts().map(|(name, _)| name.to_owned()));
-            all.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
+            all.extend(agents::ALL_NATIVE.iter().map(|name| (*name).to_owned()));
         }
         closest_match(&agent.kind, all.iter().map(String::as_str))
             .map(|kind| format!("ocf:{provider}:{kind}"))
@@ -697,7 +697,7 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
         Some("systole" | "heartbeat" | "pacemaker")
     );
     let kind = agent.kind.as_str();
-    if is_builtin_provider && agents::NATIVE.contains(&kind) {
+    if is_builtin_provider && agents::ALL_NATIVE.contains(&kind) {
         let required = |name: &&str| Parameter {
             required: true,
             ..Parameter::named(name)
@@ -706,6 +706,8 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
             "ethmonitor" | "linkmonitor" => &["interface"],
             "vrrp" => &["interface", "vrid"],
             "VirtualServer" => &["address", "config"],
+            "Addresses" => &["addresses"],
+            "Director" => &["servers"],
             _ => &["ip"],
         };
         return Some(MetadataLookup::Found(

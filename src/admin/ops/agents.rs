@@ -204,7 +204,7 @@ fn ocf_agents(provider: &str) -> BTreeSet<String> {
     if provider == BUILTIN_PROVIDER {
         // Built-in agents are part of this binary, even if they are not installed on disk.
         names.extend(agents::ocf_scripts().map(|(name, _)| name.to_owned()));
-        names.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
+        names.extend(agents::ALL_NATIVE.iter().map(|name| (*name).to_owned()));
     }
     names
 }

@@ -6,7 +6,8 @@ use crate::{
     balance::status::{Server, VirtualServerState},
     policy::{NodeIdx, RscIdx, facts::Facts},
     show::virtual_server::{
-        is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses, weights,
+        configured_servers, is_director, is_speaker, is_virtual_server, speaker_statuses,
+        virtual_server_statuses, weights,
     },
     vrrp::status::SpeakerState,
 };
@@ -14,6 +15,9 @@ use crate::{
 /// A virtual server's state on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct VirtualServerStatus {
+    /// Its name, if the resource is a director.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The node's name.
     pub node: String,
     /// The data plane that forwards the traffic.
@@ -98,33 +102,57 @@ pub struct DroppedAdvertisements {
 
 /// Returns a virtual server's state on each node where it runs; `None` for other resources.
 pub(super) fn virtual_servers(facts: &Facts, rsc: RscIdx) -> Option<Vec<VirtualServerStatus>> {
-    is_virtual_server(&facts.rscs[rsc])
-        .then(|| on_active_nodes(facts, rsc, virtual_server_statuses, virtual_server))
+    is_virtual_server(&facts.rscs[rsc]).then(|| {
+        configured_servers(facts, rsc)
+            .iter()
+            .flat_map(|it| {
+                let name = is_director(&facts.rscs[rsc]).then_some(&it.name);
+                on_active_nodes(
+                    facts,
+                    rsc,
+                    virtual_server_statuses(facts, &it.name),
+                    |node, state| virtual_server(name.cloned(), node, state),
+                )
+            })
+            .collect()
+    })
 }
 
 /// Returns a VRRP speaker's state on each node where it runs; `None` for other resources.
 pub(super) fn speakers(facts: &Facts, rsc: RscIdx) -> Option<Vec<SpeakerStatus>> {
-    is_speaker(&facts.rscs[rsc]).then(|| on_active_nodes(facts, rsc, speaker_statuses, speaker))
+    is_speaker(&facts.rscs[rsc]).then(|| {
+        on_active_nodes(
+            facts,
+            rsc,
+            speaker_statuses(facts, facts.rscs[rsc].xml_id.as_str()),
+            speaker,
+        )
+    })
 }
 
 /// Converts the states that the resource's active nodes publish.
 fn on_active_nodes<S, R>(
     facts: &Facts,
     rsc: RscIdx,
-    published: fn(&Facts, &str) -> Vec<(NodeIdx, S)>,
-    convert: fn(String, S) -> R,
+    published: Vec<(NodeIdx, S)>,
+    convert: impl Fn(String, S) -> R,
 ) -> Vec<R> {
     let rsc = &facts.rscs[rsc];
-    published(facts, rsc.xml_id.as_str())
+    published
         .into_iter()
         .filter(|(node, _)| rsc.active.contains(node))
         .map(|(node, state)| convert(facts.nodes[node].name.to_string(), state))
         .collect()
 }
 
-fn virtual_server(node: String, state: VirtualServerState) -> VirtualServerStatus {
+fn virtual_server(
+    name: Option<String>,
+    node: String,
+    state: VirtualServerState,
+) -> VirtualServerStatus {
     let (weight, configured_weight) = weights(&state);
     VirtualServerStatus {
+        name,
         node,
         plane: state.plane,
         quorum: state.quorum,

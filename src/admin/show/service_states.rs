@@ -4,10 +4,11 @@
 use std::net::SocketAddr;
 
 use super::virtual_server::{
-    is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses,
+    ConfiguredServer, configured_servers, is_speaker, is_virtual_server, speaker_statuses,
+    virtual_server_statuses,
 };
 use crate::{
-    balance::{config, status::VirtualServerState},
+    balance::status::VirtualServerState,
     policy::{
         NodeIdx, RscIdx,
         facts::{Facts, NodeKind},
@@ -57,11 +58,15 @@ impl LoadBalancerStates {
             }
             seen.push(id);
             if is_balancer {
-                let all = virtual_server_statuses(facts, id);
-                let servers = servers(facts, rsc, &all);
-                found
-                    .virtual_servers
-                    .push((status_on_active_nodes(facts, id, all), servers));
+                for server in configured_servers(facts, rsc) {
+                    let all = virtual_server_statuses(facts, &server.name);
+                    let servers = servers(&server, &all);
+                    let status = PerNodeStatus {
+                        id: server.name,
+                        ..status_on_active_nodes(facts, id, all)
+                    };
+                    found.virtual_servers.push((status, servers));
+                }
             } else {
                 found.speakers.push(status_on_active_nodes(
                     facts,
@@ -102,10 +107,8 @@ fn status_on_active_nodes<T>(
     }
 }
 
-fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, VirtualServerState)]) -> Vec<SocketAddr> {
-    let params = facts.params(rsc, None);
-    let text = |name: &str| params.get(name).unwrap_or_default();
-    let service = config::read(text("address"), text("config")).ok();
+fn servers(server: &ConfiguredServer, all: &[(NodeIdx, VirtualServerState)]) -> Vec<SocketAddr> {
+    let service = server.parse();
     let configured = service.iter().flat_map(|service| &service.servers);
     let mut servers: Vec<SocketAddr> = configured.map(|real| real.address).collect();
     // Add the servers that nodes report: a rule may give some nodes a different server list.

@@ -2,7 +2,11 @@
 //! status of its own instances in node attributes. // spec keepalived §9.6
 
 use crate::{
-    balance::status::{Server, VirtualServerState},
+    balance::{
+        config::{self, VirtualServerConfig},
+        director,
+        status::{Server, VirtualServerState},
+    },
     policy::{
         NodeIdx, RscIdx,
         facts::{Facts, Rsc},
@@ -14,9 +18,89 @@ use crate::{
 /// Maximum number of servers listed by name; the rest are counted.
 const MAX_LISTED_SERVERS: usize = 3;
 
-/// Whether the resource is a virtual server.
+/// Whether the resource runs one or more virtual servers.
 pub(crate) fn is_virtual_server(rsc: &Rsc) -> bool {
-    uses_builtin_agent(rsc, "VirtualServer")
+    uses_builtin_agent(rsc, "VirtualServer") || is_director(rsc)
+}
+
+/// Whether the resource has a list of virtual servers.
+pub(crate) fn is_director(rsc: &Rsc) -> bool {
+    uses_builtin_agent(rsc, director::AGENT)
+}
+
+/// A virtual server as it is configured.
+pub(crate) struct ConfiguredServer {
+    pub(crate) name: String,
+    address: String,
+    config: String,
+}
+
+impl ConfiguredServer {
+    pub(crate) fn parse(&self) -> Option<VirtualServerConfig> {
+        config::read(&self.address, &self.config).ok()
+    }
+}
+
+/// Returns the virtual servers of a resource that runs any.
+pub(crate) fn configured_servers(facts: &Facts, rsc: RscIdx) -> Vec<ConfiguredServer> {
+    let it = &facts.rscs[rsc];
+    let params = facts.params(rsc, it.active.first().copied().filter(|_| is_director(it)));
+    let text = |name: &str| params.get(name).unwrap_or_default();
+    let server = |name: &str, address: &str, config: &str| ConfiguredServer {
+        name: name.into(),
+        address: address.into(),
+        config: config.into(),
+    };
+    if !is_director(it) {
+        return vec![server(it.xml_id.as_str(), text("address"), text("config"))];
+    }
+    let members = director::LISTS
+        .iter()
+        .flat_map(|list| director::members(text(list)).unwrap_or_default());
+    members
+        .map(|it| server(it.name, it.address, it.config))
+        .collect()
+}
+
+/// Counts a director's virtual servers, and describes the first that are impaired.
+fn format_director_status(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> String {
+    let (all, mut serving, mut impaired) = (configured_servers(facts, rsc), 0, Vec::new());
+    for ConfiguredServer { name, .. } in &all {
+        let status = facts.nodes[node]
+            .attributes
+            .get(&VirtualServerState::attribute(name));
+        let Some(status) = status.and_then(VirtualServerState::read) else {
+            impaired.push(format!("{name} (no status)"));
+            continue;
+        };
+        serving += usize::from(status.quorum);
+        if !status.quorum
+            || status
+                .servers
+                .iter()
+                .any(|it| it.drained || it.trouble.is_some())
+        {
+            let place = if status.quorum { impaired.len() } else { 0 };
+            impaired.insert(
+                place,
+                format!(
+                    "{name} ({})",
+                    format_virtual_server_status(&status, facts.now_s)
+                ),
+            );
+        }
+    }
+    let count = format!("{serving} of {} virtual servers have quorum", all.len());
+    let problem = facts.nodes[node].attributes.get(&format!(
+        "{}{}",
+        director::PROBLEM_ATTRIBUTE,
+        facts.rscs[rsc].xml_id
+    ));
+    let impaired = (!impaired.is_empty()).then(|| join_truncated(&impaired));
+    problem
+        .into_iter()
+        .chain(impaired.as_deref())
+        .fold(count, |all, it| all + "; " + it)
 }
 
 /// Whether the resource is a VRRP speaker.
@@ -64,6 +148,9 @@ pub(crate) fn state_on(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<Stri
         return None;
     }
     let id = it.xml_id.as_str();
+    if is_director(it) {
+        return Some(format_director_status(facts, rsc, node));
+    }
     if is_virtual_server(it) {
         let mut all = virtual_server_statuses(facts, id).into_iter();
         let (_, server) = all.find(|(of, _)| *of == node)?;

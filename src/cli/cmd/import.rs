@@ -27,6 +27,8 @@ const MAX_SCRIPT_SIZE: u64 = 256 << 10;
 /// The lowest cluster level (cluster-wide version) at which every node has the `linkmonitor` agent
 /// and a `check` agent that supports `first=result`.
 const AGENTS_LEVEL: u64 = 3;
+/// The level of the first release with the agents `Addresses` and `Director`.
+const LISTS_LEVEL: u64 = 4;
 
 /// Runs `crm import`.
 pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> {
@@ -42,7 +44,7 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
         sources.push(read_source(word, import.kind)?);
     }
     let (hostname, alerts) = (hostname(), alerts_directory());
-    let mut membership = Membership::Single;
+    let (mut membership, mut may_combine) = (Membership::Single, false);
     let (mut existing, mut voters, mut is_upgrading) = (None, 0, false);
     if applies {
         existing = Some(shell.session()?.document.clone());
@@ -50,13 +52,21 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
             voters = cluster.members.iter().filter(|it| it.role.votes()).count();
             let is_two_node = cluster.more["two_node"]["on"] == true;
             membership = Membership::classify(cluster.members.iter(), is_two_node);
-            is_upgrading = may_have_older_agents(&cluster.more["level"]) && stays_held_back(shell)?;
+            let mut is_below = |level| {
+                Ok::<_, Failure>(
+                    may_have_older_agents(&cluster.more["level"], level)
+                        && stays_held_back(shell, level)?,
+                )
+            };
+            may_combine = !is_below(LISTS_LEVEL)?;
+            is_upgrading = !may_combine && is_below(AGENTS_LEVEL)?;
         }
     }
     let context = ImportContext {
         is_mixed: import.mixed,
         existing: existing.as_ref(),
         has_third_vote: voters > 2,
+        may_combine,
         ..local_context(&hostname, &alerts)
     };
     let imported = import::import(&sources, &context).map_err(import_failure)?;
@@ -107,27 +117,28 @@ pub(super) fn local_context<'a>(local_host: &'a str, alerts: &'a str) -> ImportC
         path_permissions: &path_permissions,
         existing: None,
         has_third_vote: false,
+        may_combine: false,
     }
 }
 
-/// Waits up to three seconds for the cluster level to reach `AGENTS_LEVEL`, and returns whether it
+/// Waits up to three seconds for the cluster level to reach `needed`, and returns whether it
 /// is still too low. The wait is needed because a new cluster raises its level only after the nodes
 /// that have just joined have reported their release.
-fn stays_held_back(shell: &mut Shell) -> Result<bool, Failure> {
+fn stays_held_back(shell: &mut Shell, needed: u64) -> Result<bool, Failure> {
     for _ in 0..30 {
         std::thread::sleep(std::time::Duration::from_millis(100));
         let (_, cluster) = shell.access.whole()?;
-        if !cluster.is_some_and(|it| may_have_older_agents(&it.more["level"])) {
+        if !cluster.is_some_and(|it| may_have_older_agents(&it.more["level"], needed)) {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// Whether some node may run a release whose level is below [`AGENTS_LEVEL`]. The argument is the
+/// Whether some node may run a release whose level is below `needed`. `level` is the
 /// `level` field of the cluster status.
-fn may_have_older_agents(level: &Value) -> bool {
-    let is_low = |key: &str| level[key].as_u64().is_some_and(|it| it < AGENTS_LEVEL);
+fn may_have_older_agents(level: &Value, needed: u64) -> bool {
+    let is_low = |key: &str| level[key].as_u64().is_some_and(|it| it < needed);
     // `waits` holds the reason why the cluster cannot raise its level. Without such a reason, the
     // current level (`now`) is about to be raised, so a low value is ignored.
     is_low("ours") || is_low("now") && level["waits"].is_string()
@@ -375,7 +386,10 @@ mod tests {
     #[test]
     fn older_agents_are_assumed_while_the_level_is_held_back() {
         let check = |now: u64, ours: u64, waits: Option<&str>| {
-            may_have_older_agents(&json!({"now": now, "ours": ours, "waits": waits}))
+            may_have_older_agents(
+                &json!({"now": now, "ours": ours, "waits": waits}),
+                AGENTS_LEVEL,
+            )
         };
         assert!(check(2, 2, None));
         assert!(check(2, 3, Some("upgrade all members")));

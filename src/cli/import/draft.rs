@@ -30,6 +30,8 @@ pub(super) struct ImportBuilder {
     first: Option<SourceLocation>,
     /// The objects that an earlier import of keepalived files left in the configuration.
     pub(super) previous: PreviousImport,
+    /// As in the context.
+    pub(super) may_combine: bool,
     pub(super) pair: systole_host::pair::config::Config,
     /// The primitives generated from keepalived files.
     generated: BTreeSet<String>,

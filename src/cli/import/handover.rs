@@ -53,17 +53,18 @@ pub(super) fn held_addresses(element: &Element) -> Vec<HeldAddress> {
     let parse = |text: &str| {
         let ip = text.trim().split([' ', '/']).next()?.parse().ok()?;
         let dev = text.split(' ').skip_while(|word| *word != "dev").nth(1);
+        let dev = dev.or(text.split(' ').find_map(|it| it.strip_prefix("nic=")));
         Some(HeldAddress::new(ip, dev.or(nic), namespace))
     };
     let entries = lists.iter().flat_map(|list| list.split(','));
     entries.filter_map(parse).collect()
 }
 
-/// Returns the addresses of a `vrrp`, `IPaddr` or `IPaddr2` primitive.
+/// Returns the addresses of a primitive that holds any.
 fn address_holder(element: &Element) -> Option<AddressHolder> {
     let is_speaker = match element.get("type") {
         Some("vrrp") => true,
-        Some("IPaddr" | "IPaddr2") => false,
+        Some("IPaddr" | "IPaddr2" | "Addresses") => false,
         _ => return None,
     };
     Some(AddressHolder {

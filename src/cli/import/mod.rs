@@ -77,6 +77,8 @@ pub(crate) struct ImportContext<'a> {
     pub(crate) existing: Option<&'a Document>,
     /// Whether the cluster already has a third voter, such as a witness.
     pub(crate) has_third_vote: bool,
+    /// Whether all nodes have the agents `Addresses` and `Director`.
+    pub(crate) may_combine: bool,
 }
 
 /// Imports all files into one configuration.

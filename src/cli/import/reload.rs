@@ -7,6 +7,8 @@
 
 use std::collections::BTreeSet;
 
+use systole_host::balance::director;
+
 use crate::language::{Document, Object, ObjectSection};
 use crate::xml::Element;
 
@@ -36,7 +38,11 @@ pub(super) struct ImportedPrimitive {
     pub(super) id: String,
     /// The group or clone that contains it, or else its own id.
     pub(super) top: String,
-    /// The addresses, if it is an `IPaddr2` resource.
+    /// The agent's type.
+    kind: String,
+    /// The virtual servers, if it is a director.
+    servers: Vec<String>,
+    /// The addresses, if it is an `IPaddr2` or `Addresses` resource.
     pub(super) addresses: Vec<HeldAddress>,
     /// Whether it is a check, virtual server, notifier or FIFO reader, and so not part of a
     /// failover unit.
@@ -60,6 +66,18 @@ pub(super) struct PreviousImport {
 fn attribute<'e>(element: &'e Element, set: &'e str, name: &str) -> Option<&'e str> {
     let mut pairs = element.children_named(set).flat_map(Element::children);
     pairs.find(|it| it.get("name") == Some(name))?.get("value")
+}
+
+fn director_members(primitive: &Element) -> Vec<String> {
+    let lists = primitive.descendants().filter(|it| {
+        it.get("name")
+            .is_some_and(|it| director::LISTS.contains(&it))
+    });
+    lists
+        .filter_map(|it| director::members(it.get("value")?).ok())
+        .flatten()
+        .map(|it| it.name.to_owned())
+        .collect()
 }
 
 fn is_marked(primitive: &Element) -> bool {
@@ -182,11 +200,16 @@ impl PreviousImport {
                 previous.primitives.push(ImportedPrimitive {
                     id,
                     top: top.to_owned(),
+                    kind: kind.to_owned(),
+                    servers: director_members(primitive),
                     addresses: match kind {
-                        "IPaddr2" => handover::held_addresses(primitive),
+                        "IPaddr2" | "Addresses" => handover::held_addresses(primitive),
                         _ => Vec::new(),
                     },
-                    is_shared: !matches!(kind, "IPaddr2" | "Routes" | "vrrp" | "Dummy"),
+                    is_shared: !matches!(
+                        kind,
+                        "IPaddr2" | "Addresses" | "Routes" | "vrrp" | "Dummy"
+                    ),
                     origin,
                 });
             }
@@ -199,6 +222,19 @@ impl PreviousImport {
     /// Returns the imported primitive with this id.
     pub(super) fn primitive(&self, id: &str) -> Option<&ImportedPrimitive> {
         self.primitives.iter().find(|it| it.id == id)
+    }
+
+    /// Whether this is an imported list of addresses.
+    pub(super) fn is_list(&self, id: &str) -> bool {
+        self.primitive(id).is_some_and(|it| it.kind == "Addresses")
+    }
+
+    /// Returns the director that runs this virtual server.
+    pub(super) fn director_of(&self, server: &str) -> Option<&str> {
+        self.primitives
+            .iter()
+            .find(|it| it.servers.iter().any(|it| it == server))
+            .map(|it| &*it.id)
     }
 
     /// Whether this is a group or clone of imported primitives.
@@ -268,6 +304,12 @@ impl PreviousImport {
         let imported: BTreeSet<&str> = primitives
             .iter()
             .flat_map(|it| [it.id.as_str(), it.top.as_str()])
+            .chain(
+                primitives
+                    .iter()
+                    .flat_map(|it| &it.servers)
+                    .map(String::as_str),
+            )
             .chain(wanted.iter().copied())
             .collect();
         let mut configuration = document.configuration().clone();

@@ -30,6 +30,7 @@ pub(super) fn default_context() -> ImportContext<'static> {
         path_permissions: &|_| Vec::new(),
         existing: None,
         has_third_vote: false,
+        may_combine: false,
     }
 }
 

@@ -553,10 +553,10 @@ impl ExecutorDriver {
         let local = Arc::clone(&self.local);
         let attributes = self.attributes.get().cloned();
         let observed = local.begin_observation(&call, group.as_ref());
-        let ready = self
-            .ready
-            .clone()
-            .filter(|_| matches!(call.task, Verb::Start | Verb::MigrateFrom));
+        let ready = self.ready.clone().filter(|_| {
+            matches!(call.task, Verb::Start | Verb::MigrateFrom)
+                || super::history::adds_addresses(&call.agent, &call.task)
+        });
         let metadata = self.metadata_cache.get(&call.agent).into_iter();
         let private = metadata
             .flat_map(|(_, it)| &it.parameters)

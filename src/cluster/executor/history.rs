@@ -4,6 +4,8 @@
 
 use crate::terms::{ExecStatus, RscId, Standard, Verb};
 
+use systole_host::vip::list;
+
 use super::agent::systemd;
 use super::types::{Effect, Execution, Invocation, OperationCommand, Outcome};
 
@@ -105,6 +107,17 @@ impl CachedResourceHistory {
             // Whatever the result, the stop must use this start's parameters, not those of an
             // earlier run.
             self.params = Some(without_meta_attributes(&command.params));
+        }
+        if adds_addresses(&command.agent, &command.op.task) {
+            for (_, old) in self
+                .params
+                .iter_mut()
+                .flatten()
+                .filter(|it| it.0 == list::PARAMETER)
+            {
+                *old = list::union(old, command.param(list::PARAMETER).unwrap_or_default());
+            }
+            self.may_run = self.teardown_call(command);
         }
         let promotes = command.op.task == Verb::Promote;
         if activates || promotes {
@@ -311,6 +324,11 @@ impl CachedResourceHistory {
             .cloned();
         params.iter().cloned().chain(meta).collect()
     }
+}
+
+/// Whether this is a reload that may add addresses, which the guard must cover first.
+pub(super) fn adds_addresses(agent: &crate::terms::AgentName, task: &Verb) -> bool {
+    list::is_agent(agent) && matches!(task, Verb::Reload | Verb::ReloadAgent)
 }
 
 fn without_meta_attributes(params: &[(String, String)]) -> Vec<(String, String)> {

@@ -117,8 +117,8 @@ impl LocalResourceTracker {
     /// Adds the parameters that make the native agent hold an address under the short lease, unless
     /// the configuration sets `lease` itself.
     pub(super) fn add_lease_parameters(&self, call: &mut Invocation) {
-        let is_native =
-            call.agent.provider.as_deref() == Some("systole") && call.agent.kind == "IPaddr2";
+        let is_native = call.agent.provider.as_deref() == Some("systole")
+            && matches!(&*call.agent.kind, "IPaddr2" | "Addresses");
         if !is_native || !matches!(call.task, Verb::Start | Verb::MigrateFrom) {
             return;
         }

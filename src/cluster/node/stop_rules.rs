@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use systole_host::vip::list;
+
 use crate::cib::{Cib, upgrade};
 use crate::coordinator::ownership::{ExpiryCommitment, LeaseExpiryAction};
 use crate::graph;
@@ -20,6 +22,9 @@ const DEFAULT_GRACE_MS: u64 = 2_000;
 pub const KILL_RESERVE_MS: u64 = 200;
 /// The time to remove an address, as (base, extra per address on the node).
 const ADDRESS_REMOVAL_MS: (u64, u64) = (140, 10);
+
+/// This many addresses of a list are removed as fast as one resource.
+const LISTED_PER_REMOVAL: usize = 20;
 
 /// Agents whose resources never count as contained, even if they leave helper processes in the
 /// resource's cgroup. The actual service is kernel state or a child of another daemon.
@@ -89,6 +94,8 @@ pub(super) struct StopRule {
     /// Whether the resource is an independent IP address. An address is independent unless it
     /// requires fencing, or is grouped, colocated or ordered with a resource that must wait.
     is_independent: bool,
+    /// How many addresses it counts as in the time for their removal.
+    removals: usize,
     /// Whether other nodes recover the resource only after a device has fenced this node.
     awaits_device: bool,
     /// Resources that must stop before this one.
@@ -146,7 +153,7 @@ impl StopRules {
     /// the resource is not contained and that none of its dependents are running yet.
     pub(crate) fn initial_commitment(&self, resource: &str) -> Option<ExpiryCommitment> {
         let rule = self.rules.get(&RscId::from(resource))?;
-        Some(self.commitment(rule, rule.own_budget_ms(false), 1))
+        Some(self.commitment(rule, rule.own_budget_ms(false), rule.removals))
     }
 
     /// Returns the resources that the cluster manages on this node.
@@ -178,7 +185,10 @@ impl StopRules {
             .order
             .iter()
             .filter(|id| contained.contains_key(id.as_str()));
-        let addresses = addresses.filter(is_address).count();
+        let addresses = addresses
+            .filter(is_address)
+            .map(|id| self.rules[id].removals)
+            .sum();
         let mut done_by: BTreeMap<&RscId, u64> = BTreeMap::new();
         let mut commitments = BTreeMap::new();
         for id in &self.order {
@@ -204,7 +214,7 @@ impl StopRules {
         // Nobody waits for the removal of a gated address. A fixed budget saves rewriting all entries
         // after each start.
         let is_gated = short_lease_ms.is_some() && self.protection.is_gated;
-        let addresses = if is_gated { 1 } else { addresses };
+        let addresses = if is_gated { rule.removals } else { addresses };
         let per_address_ms = match rule.is_removed_quickly() {
             true => ADDRESS_REMOVAL_MS.1 * addresses as u64,
             false => 0,
@@ -284,7 +294,23 @@ fn build_rule(
         LeaseExpiryAction::Stop
     };
     let kind = &*rsc.agent.kind;
-    let is_address = matches!(kind, "IPaddr" | "IPaddr2");
+    let is_list = kind == list::AGENT && rsc.agent.provider.as_deref() == Some("systole");
+    let is_address = is_list || matches!(kind, "IPaddr" | "IPaddr2");
+    let listed_on = |node: &_| {
+        list::ips(
+            facts
+                .params(index, Some(*node))
+                .get(list::PARAMETER)
+                .unwrap_or_default(),
+        )
+        .count()
+    };
+    let listed = facts
+        .node_order
+        .iter()
+        .filter(|_| is_list)
+        .map(listed_on)
+        .max();
     // Routes affect only their own host, so they must not delay the addresses of their group.
     let is_route = kind == "Routes"
         && rsc.agent.provider.as_deref() == Some("systole")
@@ -292,7 +318,7 @@ fn build_rule(
             facts
                 .leaves(group)
                 .iter()
-                .any(|it| &*facts.rscs[*it].agent.kind == "IPaddr2")
+                .any(|it| matches!(&*facts.rscs[*it].agent.kind, "IPaddr2" | list::AGENT))
         });
     let awaits_fencing = facts.options.fencing_enabled && !requires("quorum");
     let containment = if protection.has_device || NEVER_CONTAINED_AGENTS.contains(&kind) {
@@ -330,6 +356,7 @@ fn build_rule(
             && protection.short_lease_ms.is_some()
             && !awaits_fencing
             && !is_cloned(facts, index),
+        removals: 1 + listed.unwrap_or(0) / LISTED_PER_REMOVAL,
         awaits_device: protection.has_device && awaits_fencing && rsc.needs_fencing(),
         after: BTreeSet::new(),
     }

@@ -301,7 +301,7 @@ impl GateBarrier {
 
     /// Blocks while the guard is changing the gate. Call this after it has acknowledged the resource.
     pub(crate) fn wait(&self, call: &Invocation) -> Result<(), String> {
-        if !matches!(call.agent.kind.as_str(), "IPaddr" | "IPaddr2") {
+        if !matches!(call.agent.kind.as_str(), "IPaddr" | "IPaddr2" | "Addresses") {
             return Ok(());
         }
         let (began_us, until) = (boot_us(), Mono::now().plus(call.timeout_ms));

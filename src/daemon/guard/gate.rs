@@ -218,11 +218,8 @@ impl GateProgress {
             }
             Some(target) if !exists || self.is_damaged || self.retry_at.is_some() => {
                 // New tables are closed, so addresses that may answer are added after a renewal.
-                let silent = target
-                    .addresses
-                    .values()
-                    .filter(|_| target.open_until <= now);
-                Some(Job::Install(silent.copied().collect()))
+                let silent = target.ips().filter(|_| target.open_until <= now);
+                Some(Job::Install(silent.collect()))
             }
             // An address stays silent until the ownership record no longer relies on the gate.
             Some(target) if !self.is_renewable() => {
@@ -231,7 +228,7 @@ impl GateProgress {
                     .then(|| Job::Cover(target.relied_on.clone()))
             }
             Some(target) => {
-                let addresses = || target.addresses.values().copied().collect();
+                let addresses = || target.ips().collect();
                 let is_current = self.covered.as_ref() == Some(&addresses());
                 self.is_ready = target.is_complete && (self.is_ready || is_current);
                 (!is_current).then(|| Job::Cover(addresses()))
@@ -417,7 +414,7 @@ mod tests {
 
     fn target() -> GateTarget {
         GateTarget {
-            addresses: [("vip".into(), "192.0.2.1".parse().unwrap())].into(),
+            addresses: [("vip".into(), ["192.0.2.1".parse().unwrap()].into())].into(),
             relied_on: BTreeSet::new(),
             is_complete: true,
             open_until: Mono(0),
@@ -437,16 +434,13 @@ mod tests {
 
     #[test]
     fn flushed_tables_are_restored_and_a_predecessors_are_kept() {
-        let cover = Job::Cover(target().addresses.into_values().collect());
+        let cover = Job::Cover(target().ips().collect());
         let mut progress = GateProgress::default();
         let kept = converge(&mut progress, true, &target());
         assert_eq!(kept, std::slice::from_ref(&cover));
         assert!(progress.is_ready);
         let restored = converge(&mut progress, false, &target());
-        assert_eq!(
-            restored,
-            [Job::Install(target().addresses.into_values().collect())]
-        );
+        assert_eq!(restored, [Job::Install(target().ips().collect())]);
         let open = GateTarget {
             open_until: Mono(30_000),
             ..target()
@@ -479,7 +473,7 @@ mod tests {
     #[test]
     fn gate_without_renewals_releases_only_addresses_on_which_nobody_relies() {
         let relied_on = GateTarget {
-            relied_on: target().addresses.into_values().collect(),
+            relied_on: target().ips().collect(),
             ..target()
         };
         let mut progress = GateProgress::default();
@@ -578,7 +572,7 @@ mod tests {
             check(20_750, false),
             (vec![Job::Cover(BTreeSet::new())], false)
         );
-        let cover = Job::Cover(target().addresses.into_values().collect());
+        let cover = Job::Cover(target().ips().collect());
         assert_eq!(check(21_000, true), (vec![cover], true));
     }
 }

@@ -20,7 +20,7 @@ use crate::terms::{AgentName, ExecStatus, OcfExit, RscId, Verb};
 const ADDRESS_TIMEOUT_MS: u64 = 1_000;
 
 /// Lingering agents: agents whose notify scripts may still run after the stop action has returned.
-const LINGERING_AGENTS: [&str; 2] = ["vrrp", "VirtualServer"];
+const LINGERING_AGENTS: [&str; 3] = ["vrrp", "VirtualServer", "Director"];
 
 /// A report from the agent thread to the real-time thread.
 pub(super) enum Progress {

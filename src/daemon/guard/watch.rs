@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use super::{GuardHint, GuardMessage, Lease, StopCall};
 use crate::clock::Mono;
@@ -66,13 +67,13 @@ pub(crate) struct GuardState {
     pub(super) has_successor: bool,
 }
 
-/// An address that may be running under the short lease.
+/// The addresses of a resource that may be running under the short lease.
 #[derive(Debug)]
 struct ShortLeased {
     lease_ms: u64,
     commitment: ExpiryCommitment,
-    /// `None` if the gate cannot cover it.
-    ip: Option<IpAddr>,
+    /// `None` if the gate cannot cover them.
+    ips: Option<Arc<[IpAddr]>>,
 }
 
 /// Whether these are routes that share the short lease of their addresses. No other node relies on their removal.
@@ -95,13 +96,20 @@ struct GateLapse {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GateTarget {
     /// The independent addresses that may be running.
-    pub(crate) addresses: BTreeMap<RscId, IpAddr>,
+    pub(crate) addresses: BTreeMap<RscId, Arc<[IpAddr]>>,
     /// Those of them that other nodes take over without waiting for their removal.
     pub(crate) relied_on: BTreeSet<IpAddr>,
     /// False if there are others that the gate cannot cover.
     pub(crate) is_complete: bool,
     /// When they must stop answering.
     pub(crate) open_until: Mono,
+}
+
+impl GateTarget {
+    /// Returns the addresses of all resources.
+    pub(crate) fn ips(&self) -> impl Iterator<Item = IpAddr> {
+        self.addresses.values().flat_map(|it| it.iter().copied())
+    }
 }
 
 /// One resource that the guard stops or demotes.
@@ -274,7 +282,7 @@ impl GuardState {
                 Some(ShortLeased {
                     lease_ms: step.undertaking.short_lease_ms?,
                     commitment: step.undertaking,
-                    ip: gateable_address(call),
+                    ips: gateable_addresses(call),
                 })
             });
             self.short_leased.remove(id);
@@ -323,12 +331,14 @@ impl GuardState {
         let lease_ms = all().map(|(_, it)| it.lease_ms).min();
         self.plans_short_lease().then(|| GateTarget {
             addresses: all()
-                .filter_map(|(id, it)| Some((id.clone(), it.ip?)))
+                .filter_map(|(id, it)| Some((id.clone(), it.ips.clone()?)))
                 .collect(),
             relied_on: (all().filter(|(_, it)| it.commitment.is_gated))
-                .filter_map(|(_, it)| it.ip)
+                .filter_map(|(_, it)| it.ips.as_deref())
+                .flatten()
+                .copied()
                 .collect(),
-            is_complete: all().all(|(_, it)| it.ip.is_some()),
+            is_complete: all().all(|(_, it)| it.ips.is_some()),
             open_until: lease_ms.map_or(Mono(u64::MAX), |ms| self.short_lease_start().plus(ms)),
         })
     }
@@ -557,14 +567,14 @@ impl GuardState {
     }
 }
 
-/// Returns the IP address of a resource, unless it is in another network namespace.
-fn gateable_address(call: &StopCall) -> Option<IpAddr> {
-    let param = |name: &str| {
-        let mut params = call.params.iter();
-        params.find_map(|(key, value)| (key == name).then(|| value.trim()))
-    };
-    let is_local = param("network_namespace").is_none_or(str::is_empty);
-    param("ip").filter(|_| is_local)?.parse().ok()
+/// Returns the IP addresses of a resource, unless it is in another network namespace.
+fn gateable_addresses(call: &StopCall) -> Option<Arc<[IpAddr]>> {
+    let is_local = call
+        .params
+        .iter()
+        .all(|(name, value)| name != "network_namespace" || value.trim().is_empty());
+    let ips = systole_host::vip::list::ips_of(&call.agent, &call.params);
+    (is_local && !ips.is_empty()).then(|| ips.into())
 }
 
 #[cfg(test)]

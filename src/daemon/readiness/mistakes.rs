@@ -12,14 +12,24 @@ use crate::raft::Member;
 pub(super) fn find_duplicates(resources: &[Candidate]) -> Vec<Fault> {
     let mut first = BTreeMap::new();
     let faults = resources.iter().filter_map(|it| {
-        let key = match it.param("ip").filter(|_| it.is_address()) {
-            Some(ip) => (ip, it.param("nic")),
-            None if systemd::is_unit(&it.agent) => {
-                (it.agent.kind.trim_end_matches(".service"), None)
-            }
-            None => return None,
+        let keys = if it.is_address() {
+            Vec::from_iter(
+                systole_host::vip::list::ips_of(&it.agent, &it.params)
+                    .iter()
+                    .map(|ip| (ip.to_string(), it.param("nic"))),
+            )
+        } else {
+            Vec::from_iter(
+                systemd::is_unit(&it.agent)
+                    .then(|| (it.agent.kind.trim_end_matches(".service").to_owned(), None)),
+            )
         };
-        let cause = format!("{} also manages {}", first.insert(key, &it.id)?, key.0);
+        let cause = keys.into_iter().find_map(|key| {
+            let other = first
+                .insert(key.clone(), &it.id)
+                .filter(|other| **other != it.id)?;
+            Some(format!("{other} also manages {}", key.0))
+        })?;
         Some(Fault::new(FaultKind::Misconfigured, &it.id, &cause))
     });
     faults.collect()

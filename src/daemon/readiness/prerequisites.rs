@@ -127,15 +127,17 @@ fn check_address(
     interfaces: &[InterfaceAddress],
     members: &[Member],
 ) -> Option<String> {
-    let ip: IpAddr = resource
-        .param("ip")
-        .filter(|_| resource.is_address())?
-        .parse()
-        .ok()?;
-    if let Some(owner) = members
-        .iter()
-        .find(|it| it.addresses.iter().any(|it| it.ip() == ip))
-    {
+    let ips = systole_host::vip::list::ips_of(&resource.agent, &resource.params);
+    let ip = *ips.first().filter(|_| resource.is_address())?;
+    if let Some((owner, ip)) = members.iter().find_map(|it| {
+        Some((
+            it,
+            it.addresses
+                .iter()
+                .map(|it| it.ip())
+                .find(|it| ips.contains(it))?,
+        ))
+    }) {
         return Some(format!(
             "{ip} is the address of node {}, which would lose it",
             owner.name

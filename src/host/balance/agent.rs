@@ -40,7 +40,7 @@ pub(crate) async fn run_in_process(action: &str, env: &Env) -> Option<Result<Ocf
     Some(perform(action, env).await)
 }
 
-async fn perform(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
+pub(super) async fn perform(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     if let Some(result) = crate::pair_control::observe(action, env).await {
         return result.map(|()| OcfExit::OK);
     }
@@ -121,7 +121,7 @@ async fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
 }
 
 /// Returns the resource name, without the clone instance number. All other names derive from it.
-fn resource_name(env: &Env) -> Result<String, OcfError> {
+pub(super) fn resource_name(env: &Env) -> Result<String, OcfError> {
     let name = env
         .get("OCF_RESOURCE_INSTANCE")
         .map_or("default", |name| name);

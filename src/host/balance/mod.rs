@@ -27,6 +27,8 @@ mod state_dir;
 
 mod agent;
 mod client;
+#[doc(hidden)]
+pub mod director;
 mod metadata;
 mod serve;
 

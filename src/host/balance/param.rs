@@ -128,7 +128,10 @@ fn set_default_user(service: &mut VirtualServerConfig, text: &str) {
     }
 }
 
-fn parse_drained(text: &str, service: &VirtualServerConfig) -> Result<Vec<SocketAddr>, OcfError> {
+pub(super) fn parse_drained(
+    text: &str,
+    service: &VirtualServerConfig,
+) -> Result<Vec<SocketAddr>, OcfError> {
     let words = text.split([',', ' ', '\n']).filter(|word| !word.is_empty());
     words
         .map(|word| {

@@ -134,6 +134,18 @@ pub fn env() -> Env {
         .collect()
 }
 
+/// Returns the environment of an agent's action.
+pub(crate) fn action_env(base: &Env, id: &str, params: &Env) -> Env {
+    let mut env = base.clone();
+    env.insert("OCF_RESOURCE_INSTANCE".into(), id.into());
+    env.extend(
+        params
+            .iter()
+            .map(|(name, value)| (format!("OCF_RESKEY_{name}"), value.clone())),
+    );
+    env
+}
+
 fn print_output(text: &str) -> Result<OcfExit, OcfError> {
     match writeln!(io::stdout(), "{text}") {
         Ok(()) => Ok(OcfExit::OK),

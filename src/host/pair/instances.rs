@@ -12,9 +12,9 @@ use super::log::log;
 use super::notifier::{Notifier, Subject};
 use super::peers::Peers;
 use super::routes::{self, Routes};
-use super::servers::agent_env;
+
 use crate::clock::{Mono, wall_s};
-use crate::ocf::Env;
+use crate::ocf::{Env, action_env};
 use crate::vrrp::embedded::{self, Elections, NotifyEvent, Report, SpeakerHandle};
 use crate::vrrp::status::SpeakerState;
 
@@ -102,7 +102,7 @@ impl Instances {
                 "together".into(),
                 Vec::from_iter(group.iter().map(|it| socket_name(it.0))).join(" "),
             );
-            let env = agent_env(
+            let env = action_env(
                 &[("HA_RSCTMP".into(), self.dir.display().to_string())].into(),
                 &socket_name(name),
                 &params,
@@ -147,7 +147,7 @@ impl Instances {
         let inherited = self
             .inherited
             .remove(name)
-            .or(embedded::replace_resource(&agent_env(&self.agents, &it.id, &Env::new())).await);
+            .or(embedded::replace_resource(&action_env(&self.agents, &it.id, &Env::new())).await);
         let told = inherited.map(|it| match &*it {
             "master" => NotifyEvent::Master,
             "fault" => NotifyEvent::Fault,

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::log::log;
 use crate::net::nf_tables::NfTables;
-use crate::ocf::Env;
+use crate::ocf::{Env, action_env};
 use crate::process::{self, ProcessExit, ProcessSpec};
 use crate::terms::OcfExit;
 
@@ -17,18 +17,6 @@ const MONITOR_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Parameters by resource id.
 pub(super) type Servers = BTreeMap<String, Env>;
-
-/// Returns the environment of an agent's action.
-pub(super) fn agent_env(base: &Env, id: &str, params: &Env) -> Env {
-    let mut env = base.clone();
-    env.insert("OCF_RESOURCE_INSTANCE".into(), id.into());
-    env.extend(
-        params
-            .iter()
-            .map(|(name, value)| (format!("OCF_RESKEY_{name}"), value.clone())),
-    );
-    env
-}
 
 /// Runs until the sender is dropped. The file `list` tells the next process what this one has started.
 pub(super) async fn run(base: Env, list: PathBuf, mut changes: watch::Receiver<Servers>) {
@@ -85,7 +73,7 @@ async fn await_firewall_change(servers: usize) -> Option<()> {
 
 /// Returns the id and the reason if the action fails.
 async fn act(action: &str, base: &Env, id: &str, params: &Env) -> Option<(String, String)> {
-    let env = agent_env(base, id, params);
+    let env = action_env(base, id, params);
     let why = match crate::balance::run_in_process(action, &env).await {
         Some(Ok(OcfExit::OK)) => return None,
         Some(Ok(_)) => "it is not running".to_owned(),

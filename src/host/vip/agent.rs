@@ -49,7 +49,19 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
 }
 
 fn run_with(action: &str, env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
-    if let Some(namespace) = &param.namespace
+    in_namespace(param.namespace.as_deref(), action, env, async |session| {
+        perform(session, HelperScope::Address, action, env, param).await
+    })
+}
+
+/// Runs an action as the whole work of this process.
+pub(super) fn in_namespace(
+    namespace: Option<&str>,
+    action: &str,
+    env: &Env,
+    perform: impl AsyncFnOnce(&NetworkSession) -> Result<OcfExit, OcfError>,
+) -> Result<OcfExit, OcfError> {
+    if let Some(namespace) = namespace
         && let Err(error) = ocf::enter_namespace(namespace)
     {
         // Nothing can run in a namespace that does not exist.
@@ -63,10 +75,7 @@ fn run_with(action: &str, env: &Env, param: &VipParams) -> Result<OcfExit, OcfEr
         .enable_all()
         .build()
         .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
-    runtime.block_on(async {
-        let session = NetworkSession::open()?;
-        perform(&session, HelperScope::Address, action, env, param).await
-    })
+    runtime.block_on(async { perform(&NetworkSession::open()?).await })
 }
 
 /// Runs an action in the current network namespace.
@@ -282,7 +291,7 @@ async fn migrate_from(
     Ok(started)
 }
 
-fn lock_error(error: io::Error) -> OcfError {
+pub(super) fn lock_error(error: io::Error) -> OcfError {
     OcfError::error(format!(
         "failed to lock /proc/self/ns/net before removing the address: {error}"
     ))
@@ -375,7 +384,7 @@ async fn read_network_state(
 }
 
 /// Fails if the link has no carrier, after waiting briefly for a link that had to be brought up.
-async fn await_carrier(
+pub(super) async fn await_carrier(
     session: &NetworkSession,
     snapshot: &NetworkSnapshot,
     placement: AddressPlacement,
@@ -441,7 +450,7 @@ fn refuse_duplicate(
 }
 
 /// Waits for IPv6 duplicate address detection, and removes the address if the detection fails.
-async fn await_dad(
+pub(super) async fn await_dad(
     session: &NetworkSession,
     param: &VipParams,
     placement: AddressPlacement,

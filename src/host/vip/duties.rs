@@ -32,6 +32,8 @@ pub(super) const HELPER_ACTION: &str = "helper";
 pub(super) enum HelperScope {
     /// One helper for all addresses that the daemon starts itself.
     Node,
+    /// The same for lists, which a helper of an earlier release cannot read.
+    Lists,
     /// A helper for this address alone. What an agent process spawns is killed with its resource.
     Address,
 }
@@ -63,25 +65,23 @@ pub(super) struct DutyRecord {
 }
 
 /// The directory of one helper.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HelperDir(pub(super) PathBuf);
 
 impl HelperDir {
     fn new(base: &Path, scope: HelperScope) -> Self {
+        let namespace = || fs::metadata("/proc/self/ns/net").map_or(0, |it| it.ino());
         let name = match scope {
             HelperScope::Address => base.to_owned(),
-            HelperScope::Node => {
-                let namespace = fs::metadata("/proc/self/ns/net").map_or(0, |it| it.ino());
-                base.with_file_name(format!("net-{namespace}"))
-            }
+            HelperScope::Node => base.with_file_name(format!("net-{}", namespace())),
+            HelperScope::Lists => base.with_file_name(format!("lists-{}", namespace())),
         };
         Self(name.with_added_extension("helper"))
     }
 
-    /// Returns the directory of the node's helper, if that helper must renew this address.
-    pub(super) fn leasing(env: &Env, param: &VipParams) -> Option<Self> {
-        let base = state_files::base_path(env, param)?;
-        Some(Self::new(&base, HelperScope::Node)).filter(|it| it.file(&base, Duty::Lease).exists())
+    /// Returns the directory of a helper, if that helper must renew the addresses of `base`.
+    pub(super) fn leasing(base: &Path, scope: HelperScope) -> Option<Self> {
+        Some(Self::new(base, scope)).filter(|it| it.file(base, Duty::Lease).exists())
     }
 
     fn file(&self, base: &Path, duty: Duty) -> PathBuf {
@@ -139,9 +139,14 @@ pub(super) fn assign(
 ) -> io::Result<()> {
     let base = state_files::base_path(env, param);
     let base = base.ok_or_else(|| io::Error::other("HA_RSCTMP is not an absolute path"))?;
-    withdraw(env, param, duty);
-    let dir = HelperDir::new(&base, scope);
-    let path = dir.file(&base, duty);
+    assign_at(&base, env, scope, duty)
+}
+
+/// Like [`assign`], for the state files that begin with `base`.
+pub(super) fn assign_at(base: &Path, env: &Env, scope: HelperScope, duty: Duty) -> io::Result<()> {
+    withdraw_at(base, duty);
+    let dir = HelperDir::new(base, scope);
+    let path = dir.file(base, duty);
     let mut record = DutyRecord {
         duty,
         since_ms: Mono::now().0,
@@ -156,25 +161,29 @@ pub(super) fn assign(
     fs::rename(new, path)?;
     dir.wake();
     match scope {
-        HelperScope::Node => dir.ensure_running(&Env::new()),
+        HelperScope::Node | HelperScope::Lists => dir.ensure_running(&Env::new()),
         HelperScope::Address => dir.ensure_running(env),
     }
 }
 
 /// Takes a duty from whichever process has it. That process may finish its current round.
 pub(super) fn withdraw(env: &Env, param: &VipParams, duty: Duty) {
-    let Some(base) = state_files::base_path(env, param) else {
-        return;
-    };
-    for scope in [HelperScope::Node, HelperScope::Address] {
+    if let Some(base) = state_files::base_path(env, param) {
+        withdraw_at(&base, duty);
+    }
+}
+
+/// Like [`withdraw`], for the state files that begin with `base`.
+pub(super) fn withdraw_at(base: &Path, duty: Duty) {
+    for scope in [HelperScope::Node, HelperScope::Lists, HelperScope::Address] {
         drop(fs::remove_file(
-            HelperDir::new(&base, scope).file(&base, duty),
+            HelperDir::new(base, scope).file(base, duty),
         ));
     }
     // The helpers of earlier releases exit when these files are gone.
     drop(fs::remove_file(match duty {
         Duty::Lease => base.with_added_extension("lease"),
-        Duty::Announce => base,
+        Duty::Announce => base.to_owned(),
     }));
 }
 

@@ -10,6 +10,7 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -21,7 +22,7 @@ use super::duties::{Duty, DutyRecord, HelperDir};
 use super::param::{self, VipParams};
 use super::plan::{self, Health};
 use super::session::NetworkSession;
-use super::{agent, announce, lease};
+use super::{agent, announce, lease, list};
 use crate::clock::Mono;
 use crate::net::events::LinkEvents;
 use crate::net::lease::RENEW_MS;
@@ -36,9 +37,9 @@ const MAX_LATENESS_MS: u64 = 1_000;
 /// Distinguishes a duty's file from its replacement: inode and modification time.
 type FileVersion = (u64, i64, i64);
 
-/// A duty and its progress.
+/// A duty for one address, and its progress.
 struct Task {
-    record: DutyRecord,
+    record: Rc<DutyRecord>,
     param: VipParams,
     pauses_ms: Box<dyn Iterator<Item = u64>>,
     /// `None` once the duty is complete.
@@ -47,9 +48,23 @@ struct Task {
 }
 
 impl Task {
-    fn read(path: &Path, now: Mono) -> Option<Self> {
-        let record: DutyRecord = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
-        let param = param::parse_params(&record.env, false).ok()?;
+    fn read(path: &Path, now: Mono) -> Option<Vec<Self>> {
+        let record = Rc::<DutyRecord>::new(serde_json::from_slice(&fs::read(path).ok()?).ok()?);
+        let all = match path.file_name()?.to_str()?.starts_with("list-") {
+            true => list::parse(&record.env).ok()?,
+            false => vec![param::parse_params(&record.env, false).ok()?],
+        };
+        let needed = all
+            .into_iter()
+            .filter(|it| record.duty == Duty::Lease || it.announce.count > 0);
+        Some(
+            needed
+                .map(|it| Self::new(Rc::clone(&record), it, now))
+                .collect(),
+        )
+    }
+
+    fn new(record: Rc<DutyRecord>, param: VipParams, now: Mono) -> Self {
         let mut pauses_ms = Box::new(announce::pauses_ms(param.announce));
         let mut at = Mono(record.since_ms);
         let due = match record.duty {
@@ -59,13 +74,13 @@ impl Task {
                 (now.since(at) < MAX_LATENESS_MS).then_some(at)
             }),
         };
-        Some(Self {
+        Self {
             record,
             param,
             pauses_ms,
             due,
             misses: 0,
-        })
+        }
     }
 
     fn is_due(&self, duty: Duty, now: Mono) -> bool {
@@ -81,7 +96,7 @@ impl Task {
 struct Helper {
     dir: HelperDir,
     session: NetworkSession,
-    tasks: BTreeMap<(FileVersion, OsString), Box<Task>>,
+    tasks: BTreeMap<(FileVersion, OsString), Vec<Task>>,
     /// The interfaces in the previous round.
     links: Vec<LinkInfo>,
 }
@@ -142,7 +157,11 @@ impl Helper {
     }
 
     fn next_due(&self) -> Option<Mono> {
-        self.tasks.values().filter_map(|task| task.due).min()
+        self.tasks
+            .values()
+            .flatten()
+            .filter_map(|task| task.due)
+            .min()
     }
 
     fn read_duties(&mut self) {
@@ -156,7 +175,7 @@ impl Helper {
             let key = ((file.ino(), file.mtime(), file.mtime_nsec()), name);
             let task = known
                 .remove(&key)
-                .or_else(|| Task::read(&entry.path(), now).map(Box::new))?;
+                .or_else(|| Task::read(&entry.path(), now))?;
             Some((key, task))
         }));
     }
@@ -190,6 +209,7 @@ impl Helper {
         for task in self
             .tasks
             .values_mut()
+            .flatten()
             .filter(|it| it.is_due(Duty::Lease, now))
         {
             let env: &Env = &task.record.env;
@@ -221,6 +241,7 @@ impl Helper {
         for task in self
             .tasks
             .values_mut()
+            .flatten()
             .filter(|it| it.record.duty == Duty::Announce)
         {
             let (is_due, settings) = (task.is_due(Duty::Announce, now), task.param.announce);
@@ -232,7 +253,7 @@ impl Helper {
                 plan::check(&task.param.address, snapshot),
             );
             if let Health::Running { link } = health
-                && !failed_links.contains(&link)
+                && snapshot.link(link).is_ethernet() && !failed_links.contains(&link)
                 // The gate does not see frames from a packet socket.
                 && !(settings.may_be_gated && gate::is_closed(ip))
                 && self.session.announce(snapshot.link(link), ip).is_err()

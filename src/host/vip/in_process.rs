@@ -1,25 +1,26 @@
 //! The address agent inside a long-running process, where concurrent actions share their work.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 
 use super::duties::{HelperDir, HelperScope};
 use super::session::NetworkSession;
-use super::{agent, param};
+use super::{agent, list_agent, param, state_files};
 use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
 
-/// Runs the actions of `ocf:systole:IPaddr2` on the current thread.
+/// Runs the actions of `ocf:systole:IPaddr2` and `Addresses` on the current thread.
 pub(crate) struct InProcessAgent {
     session: NetworkSession,
-    /// The helper that renews this node's addresses, while there are any.
-    helper: RefCell<Option<HelperDir>>,
+    /// The helpers that renew this node's addresses.
+    helpers: RefCell<BTreeSet<HelperDir>>,
 }
 
 impl InProcessAgent {
     pub(crate) fn open() -> Result<Self, OcfError> {
         Ok(Self {
             session: NetworkSession::open()?,
-            helper: RefCell::default(),
+            helpers: RefCell::default(),
         })
     }
 
@@ -37,9 +38,28 @@ impl InProcessAgent {
             return None;
         }
         let result = agent::perform(&self.session, HelperScope::Node, action, env, &param).await;
-        if result == Ok(OcfExit::OK) && self.helper.borrow().is_none() {
-            self.helper.replace(HelperDir::leasing(env, &param));
+        let helper = state_files::base_path(env, &param)
+            .and_then(|it| HelperDir::leasing(&it, HelperScope::Node));
+        self.helpers.borrow_mut().extend(helper);
+        Some(result)
+    }
+
+    /// Like [`Self::run`], for a list.
+    pub(crate) async fn run_list(
+        &self,
+        action: &str,
+        env: &Env,
+    ) -> Option<Result<OcfExit, OcfError>> {
+        if !matches!(action, "start" | "stop" | "monitor" | "reload-agent")
+            || list_agent::namespace(env).is_some()
+        {
+            return None;
         }
+        let result = list_agent::perform(&self.session, HelperScope::Lists, action, env).await;
+        self.helpers.borrow_mut().extend(HelperDir::leasing(
+            &state_files::list_path(env),
+            HelperScope::Lists,
+        ));
         Some(result)
     }
 
@@ -47,11 +67,14 @@ impl InProcessAgent {
     /// call this again.
     pub(crate) fn maintain(&self) -> bool {
         self.session.close_sockets();
-        let mut helper = self.helper.borrow_mut();
-        helper.take_if(|it| !it.has_leases());
-        if let Some(Err(error)) = helper.as_ref().map(|it| it.ensure_running(&Env::new())) {
+        let mut helpers = self.helpers.borrow_mut();
+        helpers.retain(HelperDir::has_leases);
+        for error in helpers
+            .iter()
+            .filter_map(|it| it.ensure_running(&Env::new()).err())
+        {
             tracing::error!(%error, "failed to restart the process that renews virtual addresses: {error}");
         }
-        helper.is_some()
+        !helpers.is_empty()
     }
 }

@@ -1,5 +1,5 @@
 //! The VIP agent `ocf:systole:IPaddr2`, which adds, monitors and announces a virtual address. The
-//! agent `ocf:systole:linkmonitor` watches the address's interface.
+//! agent `ocf:systole:Addresses` does so for a list, and `ocf:systole:linkmonitor` watches an interface.
 //!
 //! Inputs: an OCF action and `OCF_RESKEY_*`; the kernel's links, addresses and routes.
 //!
@@ -20,6 +20,9 @@ mod identity;
 mod in_process;
 mod lease;
 mod link_monitor;
+#[doc(hidden)]
+pub mod list;
+mod list_agent;
 mod loss;
 mod metadata;
 mod session;
@@ -36,6 +39,9 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         if let Some(rest) = ocf::called_as(metadata.name, args) {
             return Some(ocf::main(metadata, rest, link_monitor::run));
         }
+    }
+    if let Some(rest) = ocf::called_as(list::AGENT, args) {
+        return Some(ocf::main(&list::metadata(), rest, list_agent::run));
     }
     let rest = ocf::called_as("IPaddr2", args)?;
     if let [action, dir] = rest

@@ -14,6 +14,13 @@ pub(super) fn create_parent(path: &Path) -> io::Result<()> {
     directory.recursive(true).mode(0o700).create(parent)
 }
 
+/// Like [`base_path`], for a list of addresses.
+pub(super) fn list_path(env: &Env) -> PathBuf {
+    let state = env.get("HA_RSCTMP").map_or("/run/resource-agents", |it| it);
+    let instance = env.get("OCF_RESOURCE_INSTANCE").map_or("default", |it| it);
+    format!("{state}/systole-IPaddr2/list-{instance}").into()
+}
+
 /// Returns the path from which the names of an address's state files derive.
 pub(super) fn base_path(env: &Env, param: &VipParams) -> Option<PathBuf> {
     let state = match env.get("HA_RSCTMP") {

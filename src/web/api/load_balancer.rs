@@ -11,6 +11,8 @@ use systole_admin::reports::load_balancer::{
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct VirtualServer {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
     node: String,
     plane: String,
     quorum: bool,
@@ -28,6 +30,7 @@ impl From<VirtualServerStatus> for VirtualServer {
     fn from(status: VirtualServerStatus) -> Self {
         Self {
             node: status.node,
+            name: status.name,
             plane: status.plane,
             quorum: status.quorum,
             needed_weight: status.needed_weight,

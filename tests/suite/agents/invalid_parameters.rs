@@ -23,6 +23,14 @@ const MISTAKES: &[(&str, Params<'_>)] = &[
         "IPaddr2",
         &[("ip", "192.0.2.7"), ("network_namespace", "a/b")],
     ),
+    ("Addresses", &[]),
+    ("Addresses", &[("addresses", "192.0.2.7, 192.0.2.300")]),
+    (
+        "Addresses",
+        &[("addresses", "192.0.2.7, 192.0.2.8 nic=absent")],
+    ),
+    ("Director", &[]),
+    ("Director", &[("servers", "a 192.0.2.7 80 {")]),
     ("Routes", &[]),
     ("Routes", &[("routes", "198.51.100.0/33 via")]),
     ("Routes", &[("rules", "frm 192.0.2.7")]),
@@ -83,7 +91,7 @@ async fn probe(lab: &Lab, agent: &str, params: Params<'_>, rc: i32) {
 #[test]
 fn only_start_and_validation_fail() {
     let scripts = systole::agents::ocf_scripts().map(|(name, _)| name);
-    for name in scripts.chain(systole::agents::NATIVE) {
+    for name in scripts.chain(systole_cluster::agents::ALL_NATIVE) {
         assert!(MISTAKES.iter().any(|it| it.0 == name), "add {name}");
     }
     in_namespaces(async |lab: Lab| {

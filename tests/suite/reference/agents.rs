@@ -1,6 +1,6 @@
 //! The agent reference, from the agents' metadata.
 
-use systole::agents::{ALERT, FENCE, NATIVE, NATIVE_FENCE, ocf_scripts};
+use systole::agents::{ALERT, FENCE, NATIVE_FENCE, ocf_scripts};
 use systole::executor::agent::metadata;
 use systole::terms::text::is_true;
 use systole::xml::Element;
@@ -76,7 +76,10 @@ fn agents_page_is_current() {
     );
     let script = |(name, text): (&'static str, &str)| (name, embedded_metadata(text));
     let mut resource = Vec::from_iter(ocf_scripts().map(script));
-    resource.extend(NATIVE.map(|name| (name, output("systole", &["agent", name, "meta-data"]))));
+    resource.extend(
+        systole_cluster::agents::ALL_NATIVE
+            .map(|name| (name, output("systole", &["agent", name, "meta-data"]))),
+    );
     write_agents(&mut page, "Resource agents", "ocf:systole:", resource);
     let mut fence = Vec::from(FENCE.map(script));
     fence.extend(NATIVE_FENCE.map(|name| (name, output(name, &["-o", "metadata"]))));

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use super::{DoctorInput, Finding, Severity};
 use crate::{
     analysis::pair,
-    balance::config::{self, Check, CheckKind},
-    policy::{RscIdx, facts::Facts},
+    balance::config::{Check, CheckKind},
+    policy::facts::Facts,
     show::virtual_server::{
-        format_age, is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses,
+        ConfiguredServer, configured_servers, format_age, is_speaker, is_virtual_server,
+        speaker_statuses, virtual_server_statuses,
     },
     terms::span,
     vrrp::status::SpeakerState,
@@ -31,8 +32,26 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
             continue;
         }
         if is_virtual_server(it) {
-            found.extend(check_slow_health_checks(facts, rsc));
-            found.extend(check_unsupported_nodes(facts, it.xml_id.as_str()));
+            let (id, servers) = (it.xml_id.as_str(), configured_servers(facts, rsc));
+            found.extend(
+                servers
+                    .iter()
+                    .find_map(|it| check_slow_health_checks(id, it)),
+            );
+            // The virtual servers of a director mostly share their problems.
+            let mut problems = std::collections::BTreeSet::new();
+            for server in &servers {
+                let new = Vec::from_iter(
+                    check_unsupported_nodes(facts, &server.name)
+                        .into_iter()
+                        .filter(|it| problems.insert(it.what.replace(&server.name, ""))),
+                );
+                found.extend(new.into_iter().map(|it| Finding {
+                    object: id.to_owned(),
+                    command: it.command.replace(&server.name, id),
+                    ..it
+                }));
+            }
         } else if is_speaker(it) {
             let id = it.xml_id.as_str();
             let all = speaker_statuses(facts, id).into_iter();
@@ -50,10 +69,8 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
 }
 
 /// Reports health checks whose timeout exceeds their interval.
-fn check_slow_health_checks(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
-    let id = facts.rscs[rsc].xml_id.as_str();
-    let params = facts.params(rsc, None);
-    let service = config::read(params.get("address")?, params.get("config")?).ok()?;
+fn check_slow_health_checks(id: &str, server: &ConfiguredServer) -> Option<Finding> {
+    let (name, service) = (&server.name, server.parse()?);
     let checks = service.servers.iter().flat_map(|real| &real.checks);
     let slow = checks.filter(|check| check_timeout_ms(check) > check.times.pause_ms);
     let worst = slow.max_by_key(|check| check_timeout_ms(check))?;
@@ -67,7 +84,7 @@ fn check_slow_health_checks(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
         kind: "slow-check",
         object: id.to_owned(),
         what: format!(
-            "{id}: the timeout of {} ({}) is longer than its delay_loop ({})",
+            "{name}: the timeout of {} ({}) is longer than its delay_loop ({})",
             worst.probe,
             span::readable(timeout_ms),
             span::readable(interval_ms)

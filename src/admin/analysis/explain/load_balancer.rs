@@ -9,8 +9,8 @@ use crate::{
         facts::Facts,
     },
     show::virtual_server::{
-        format_age, format_virtual_server_status, is_speaker, is_virtual_server, speaker_statuses,
-        virtual_server_statuses,
+        configured_servers, format_age, format_virtual_server_status, is_director, is_speaker,
+        is_virtual_server, speaker_statuses, virtual_server_statuses,
     },
     terms::{Score, text::boolean},
     vrrp::status::SpeakerState,
@@ -41,7 +41,15 @@ pub(super) fn describe_load_balancers(
             .flat_map(|other| facts.rscs[other].active.clone())
             .filter(|node| only.is_none_or(|only| only == *node))
             .collect();
-        if is_virtual_server(it) {
+        if is_director(it) {
+            for server in configured_servers(facts, leaf) {
+                sentences.extend(
+                    describe_real_servers(facts, &server.name, &nodes)
+                        .iter()
+                        .map(|it| format!("{}: {it}", server.name)),
+                );
+            }
+        } else if is_virtual_server(it) {
             sentences.extend(describe_real_servers(facts, id, &nodes));
         } else if is_speaker(it) {
             let all = speaker_statuses(facts, id).into_iter();

@@ -223,7 +223,7 @@ fn provided_by(kind: &str) -> Dependency {
         "Dummy" | "Stateful" | "Delay" | "MailTo" | "portblock" | "ping" | "check" | "notify" => {
             Dependency::None
         }
-        "IPaddr" | "IPaddr2" => Dependency::Address,
+        "IPaddr" | "IPaddr2" | "Addresses" => Dependency::Address,
         _ if INTERFACES
             .iter()
             .any(|it| kind.to_ascii_lowercase().contains(it)) =>

@@ -10,6 +10,7 @@
 //! mail                   an alert
 //! ```
 
+mod address_list;
 mod alert;
 mod check;
 mod fifo_reader;
@@ -35,6 +36,9 @@ use super::merge::{self, MergedSyncGroup, Router};
 use super::model::{HostConfig, Instance, Notify, Track};
 use check::Checks;
 
+/// More new addresses of an instance, or more new virtual servers, share one resource.
+const MAX_SEPARATE: usize = 8;
+
 /// Generates all statements.
 pub(super) fn write(
     hosts: &[HostConfig],
@@ -42,6 +46,7 @@ pub(super) fn write(
     builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let alerts = context.alerts;
+    builder.may_combine = context.may_combine;
     let routers = merge::merge_routers(hosts);
     for router in &routers {
         let first = router.first();
@@ -83,6 +88,7 @@ pub(super) fn write(
                 name: &name,
                 primitives: &primitives,
                 foreign: &foreign,
+                lists: &ids.lists,
             };
             for clone in notify::write(unit, &resources, hosts, builder)? {
                 checks.add_dependent(&name, &clone);

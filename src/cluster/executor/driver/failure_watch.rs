@@ -29,6 +29,7 @@ const RECHECK_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::f
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum KernelObject {
     Address(IpAddr),
+    AnyAddress,
     Mount(PathBuf),
 }
 
@@ -39,6 +40,7 @@ impl KernelObject {
             // Its link monitor reports the failure, which must not count twice.
             "IPaddr2" if crate::terms::text::is_true(call.param("watch")) => None,
             "IPaddr" | "IPaddr2" => address("ip"),
+            "Addresses" => Some(Self::AnyAddress),
             "IPv6addr" => address("ipv6addr"),
             "Filesystem" => Some(Self::Mount(call.param("directory")?.into())),
             _ => None,
@@ -144,7 +146,11 @@ impl FailureWatch {
                 while let Err(error) = match is_mount {
                     true => kernel_events::watch_mounts(|it| report(KernelObject::Mount(it))).await,
                     false => {
-                        kernel_events::watch_addresses(|it| report(KernelObject::Address(it))).await
+                        kernel_events::watch_addresses(|it| {
+                            report(KernelObject::Address(it));
+                            report(KernelObject::AnyAddress);
+                        })
+                        .await
                     }
                 } {
                     tracing::warn!(

@@ -1,6 +1,6 @@
 //! IP addresses that are still configured, but silenced by the closed gate.
 
-use std::net::IpAddr;
+use systole_host::vip::list;
 
 use super::{Effect, Invocation, Machine, Mono, Now, RscId};
 
@@ -34,10 +34,19 @@ impl Machine {
         }
         let address = |(rsc, since): (&RscId, &Mono)| {
             let command = self.resources.get(rsc)?.last_command.as_ref()?;
-            let ip: IpAddr = command.param("ip")?.trim().parse().ok()?;
-            (now.mono.since(*since) >= NOTIFY_AFTER_MS).then(|| ip.to_string())
+
+            (now.mono.since(*since) >= NOTIFY_AFTER_MS)
+                .then(|| list::ips_of(&command.agent, &command.params))
         };
-        let addresses: Vec<String> = self.suspended.iter().filter_map(address).collect();
+        let watched = call.param("addresses").unwrap_or_default();
+        let addresses: Vec<String> = self
+            .suspended
+            .iter()
+            .filter_map(address)
+            .flatten()
+            .map(|it| it.to_string())
+            .filter(|it| watched.is_empty() || watched.contains(it))
+            .collect();
         if !addresses.is_empty() {
             call.params
                 .push(("CRM_meta_suspended_addresses".into(), addresses.join(" ")));

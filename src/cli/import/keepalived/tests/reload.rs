@@ -282,3 +282,50 @@ fn short_adverts_of_all_instances_set_the_address_lease_once() {
     assert!(imported("property address-lease=1s", &fast).contains("address-lease=1s"));
     assert!(!imported("", &(fast + &instance("W", &[2]))).contains("address-lease"));
 }
+
+fn combine(document: &mut Document, conf: &str) -> Result<Vec<String>, BlockSyntaxError> {
+    let context = ImportContext {
+        may_combine: true,
+        existing: Some(&*document),
+        ..default_context()
+    };
+    import(&[keepalived_source(None, "k.conf", conf)], &context)?.apply_to(document)?;
+    let all = document
+        .configuration()
+        .descendants()
+        .filter(|it| it.is("primitive") && it.get("type") != Some("linkmonitor"));
+    Ok(all.filter_map(|it| it.id().map(str::to_owned)).collect())
+}
+
+fn large(name: &str, numbers: std::ops::Range<u8>) -> String {
+    let server =
+        |n| format!("virtual_server 10.0.0.{n} 80 {{\nreal_server 10.1.0.1 80 {{\n}}\n}}\n");
+    instance(name, &Vec::from_iter(numbers.clone())) + &String::from_iter(numbers.map(server))
+}
+
+#[test]
+fn combined_resources_keep_their_ids() {
+    let mut document = configured("");
+    for conf in [large("A", 1..20), large("A", 5..40), large("B", 7..9)] {
+        let mut ids = combine(&mut document, &conf).unwrap();
+        ids.sort();
+        assert_eq!(ids, ["A-addresses-1", "director-1"]);
+    }
+    assert_eq!(show(&document).matches("-sees-").count(), 2);
+    let split = large("B", 7..8) + &large("C", 8..9);
+    assert!(
+        combine(&mut document, &split)
+            .unwrap_err()
+            .message
+            .contains("regrouped")
+    );
+}
+
+#[test]
+fn separate_resources_stay_separate() {
+    let mut document = configured("");
+    reload(&mut document, &large("A", 1..20), false);
+    let before = show(&document);
+    combine(&mut document, &large("A", 1..20)).unwrap();
+    assert_eq!(show(&document), before);
+}

@@ -15,6 +15,8 @@ pub(super) struct ResourceIds {
     /// The id of each address that is already configured, and its position in the configuration.
     retained: BTreeMap<HeldAddress, (usize, String)>,
     reserved: BTreeSet<String>,
+    /// The lists of addresses that have been generated.
+    pub(super) lists: BTreeSet<String>,
 }
 
 impl ResourceIds {
@@ -23,13 +25,27 @@ impl ResourceIds {
         let wanted: BTreeSet<HeldAddress> = addresses.map(|(address, _)| address).collect();
         let mut retained = BTreeMap::new();
         for (position, primitive) in builder.previous.primitives.iter().enumerate() {
-            if let Some(address) = primitive.addresses.iter().find(|it| wanted.contains(it)) {
+            let limit = if builder.previous.is_list(&primitive.id) {
+                usize::MAX
+            } else {
+                1
+            };
+            for address in primitive
+                .addresses
+                .iter()
+                .filter(|it| wanted.contains(it))
+                .take(limit)
+            {
                 let entry = retained.entry(address.clone());
                 entry.or_insert_with(|| (position, primitive.id.clone()));
             }
         }
         let reserved = retained.values().map(|(_, id)| id.clone()).collect();
-        ResourceIds { retained, reserved }
+        ResourceIds {
+            retained,
+            reserved,
+            lists: BTreeSet::new(),
+        }
     }
 
     /// Returns the position and id of an address that is already configured.
@@ -43,8 +59,8 @@ impl ResourceIds {
     }
 
     /// Allocates an unused resource id for a new address.
-    pub(super) fn allocate(&mut self, base: &str, builder: &ImportBuilder) -> String {
-        let mut candidates = (1..).map(|number: u32| format!("{base}-ip-{number}"));
+    pub(super) fn allocate(&mut self, base: &str, kind: &str, builder: &ImportBuilder) -> String {
+        let mut candidates = (1..).map(|number: u32| format!("{base}-{kind}-{number}"));
         let id = candidates
             .find(|id| {
                 !builder.previous.resource_ids.contains(id)

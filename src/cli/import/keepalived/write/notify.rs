@@ -21,6 +21,8 @@ pub(super) struct UnitResources<'a> {
     /// The addresses that already belong to other failover units. This unit does not hold them,
     /// even if its instances list them.
     pub(super) foreign: &'a BTreeSet<HeldAddress>,
+    /// The primitives that are lists of addresses.
+    pub(super) lists: &'a BTreeSet<String>,
 }
 
 /// An instance or sync group that has scripts or a FIFO on at least one host.
@@ -104,12 +106,30 @@ fn master_params(
     // The addresses are followed by the route resources. A unit with neither addresses nor routes
     // has a single dummy resource instead.
     let agent = if route_count == 0 { "Dummy" } else { "routes" };
-    let others = resources.primitives.iter().skip(addresses.len());
+    let holders = if addresses.is_empty() {
+        0
+    } else {
+        resources.primitives.len() - route_count
+    };
+    let others = resources.primitives.iter().skip(holders);
+    if resources.primitives[..holders]
+        .iter()
+        .all(|it| resources.lists.contains(it))
+    {
+        // A list starts as a whole, and the agent is too slow for all of it.
+        addresses = addresses
+            .iter()
+            .rev()
+            .step_by(1 + addresses.len() / 16)
+            .cloned()
+            .collect();
+    }
     let files: Vec<String> = others
         .map(|id| format!("systole-{agent}-{id}.state"))
         .collect();
     let namespace = host.globals.namespace.clone();
     let start_file = match resources.primitives.first() {
+        Some(id) if resources.lists.contains(id) => format!("systole-IPaddr2/list-{id}.started"),
         // `IPaddr2` creates this file for an address that it watches.
         Some(id) if !addresses.is_empty() => {
             let namespace = namespace.as_deref().unwrap_or_default();

@@ -1,16 +1,18 @@
-//! Generates a clone for each virtual server, and the constraints between that clone and the
+//! Generates a clone for each virtual server, or one for many, and the constraints between it and the
 //! server's address. The clone is ready on all nodes before the address starts.
 
 use std::collections::BTreeSet;
 
+use systole_host::balance::director::{self, LISTS, MAX_LIST_BYTES, Member};
+
 use crate::import::draft::ImportBuilder;
 use crate::import::keepalived::model::{HostConfig, VirtualServerBlock};
 use crate::import::keepalived::read::server_text;
-use crate::import::note::BlockSyntaxError;
+use crate::import::note::{BlockSyntaxError, SourceLocation};
 
 use super::alert::MailSubjects;
 use super::params::{Params, format_per_host};
-use super::{FailoverUnit, unique_id};
+use super::{FailoverUnit, MAX_SEPARATE, unique_id};
 
 /// Generates all virtual servers. `placed` holds the failover units with their resource names.
 /// Returns the names of the clones.
@@ -26,64 +28,197 @@ pub(super) fn write(
             names.push(&server.name);
         }
     }
-    let mut clones = Vec::new();
-    for name in names {
-        let has =
-            |host: &'_ HostConfig| host.servers.iter().position(|server| server.name == *name);
-        let per_host: Vec<(&HostConfig, &VirtualServerBlock)> = hosts
+    let mut servers = Vec::from_iter(names.into_iter().map(|name| {
+        let own = hosts
             .iter()
-            .filter_map(|host| Some((host, &host.servers[has(host)?])))
-            .collect();
-        clones.push(write_virtual_server(
-            &per_host, hosts, placed, subjects, builder,
-        )?);
+            .filter_map(|host| Some((host, host.servers.iter().find(|it| it.name == name)?)));
+        Server::new(own.collect(), hosts, builder)
+    }));
+    let mut clones = Vec::new();
+    if let Some((id, members)) = extract_director(&mut servers, builder) {
+        let (at, params) = (&members[0].per_host[0].1.at, director_params(&members)?);
+        let clone = write_clone(at, &id, (director::AGENT, 120), &params, builder)?;
+        for it in &members {
+            builder.note_converted(
+                &it.per_host[0].1.at,
+                it.name.as_str(),
+                format!("a virtual server of {id}"),
+            );
+            write_constraints(it, (&id, &clone), placed, subjects, builder)?;
+        }
+        clones.push(clone);
+    }
+    for mut it in servers {
+        it.name = unique_id(&it.per_host[0].1.name, builder);
+        let clone = write_clone(
+            &it.per_host[0].1.at,
+            &it.name,
+            ("VirtualServer", 20),
+            &it.params,
+            builder,
+        )?;
+        write_constraints(&it, (&it.name, &clone), placed, subjects, builder)?;
+        clones.push(clone);
     }
     Ok(clones)
 }
 
-fn write_virtual_server(
-    per_host: &[(&HostConfig, &VirtualServerBlock)],
-    hosts: &[HostConfig],
-    placed: &[(&FailoverUnit<'_>, String)],
-    subjects: &mut MailSubjects,
+/// Takes out the virtual servers that share a resource, and returns them with its id. Each stays with
+/// the resource that it has.
+fn extract_director<'m>(
+    servers: &mut Vec<Server<'m>>,
+    builder: &ImportBuilder,
+) -> Option<(String, Vec<Server<'m>>)> {
+    let previous = &builder.previous;
+    let earlier = servers.iter().find_map(|it| previous.director_of(&it.name));
+    let mut names = BTreeSet::new();
+    let is_new = |it: &Server<'_>| {
+        !previous.resource_ids.contains(&it.name) && it.entries().all(|it| it.is_some())
+    };
+    // Half of the space is left for edits.
+    let mut bytes = 0;
+    for it in servers
+        .iter()
+        .filter(|it| previous.director_of(&it.name).is_some() || is_new(it))
+    {
+        bytes += it.entries().flatten().map(|it| it.len()).max().unwrap_or(0);
+        if bytes < LISTS.len() * MAX_LIST_BYTES / 2 || previous.director_of(&it.name).is_some() {
+            names.insert(it.name.clone());
+        }
+    }
+    let mut unused = (1..u32::MAX)
+        .map(|n| format!("director-{n}"))
+        .filter(|it| !previous.resource_ids.contains(it) && !builder.is_taken(it));
+    let new = unused
+        .next()
+        .filter(|_| builder.may_combine && names.len() > MAX_SEPARATE);
+    Some((
+        earlier.map(str::to_owned).or(new)?,
+        servers
+            .extract_if(.., |it| names.contains(&it.name))
+            .collect(),
+    ))
+}
+
+fn director_params<'m>(members: &[Server<'m>]) -> Result<Vec<(&'m str, Params)>, BlockSyntaxError> {
+    let mut per_host = members[0].params.clone();
+    for (host, (_, params)) in per_host.iter_mut().enumerate() {
+        let mut lists = LISTS.map(|name| (name, String::new()));
+        for it in members {
+            let added = it.entries().nth(host).flatten().and_then(|entry| {
+                let list = lists
+                    .iter_mut()
+                    .find(|it| it.1.len() + entry.len() < MAX_LIST_BYTES)?;
+                list.1
+                    .extend([if list.1.is_empty() { "" } else { "; " }, &entry]);
+                Some(())
+            });
+            added.ok_or_else(|| {
+                BlockSyntaxError::at(
+                    &it.per_host[0].1.at,
+                    format!("{} no longer fits into its director", it.name),
+                )
+                .with_hint("import the files without it, then with it")
+            })?;
+        }
+        params.splice(..2, lists.into_iter().filter(|it| !it.1.is_empty()));
+    }
+    Ok(per_host)
+}
+
+/// A virtual server of any host.
+struct Server<'m> {
+    name: String,
+    /// The hosts that define it.
+    per_host: Vec<(&'m HostConfig, &'m VirtualServerBlock)>,
+    /// The parameters of each host, which begin with `address` and `config`.
+    params: Vec<(&'m str, Params)>,
+}
+
+impl<'m> Server<'m> {
+    /// Returns each host's entry for a director, if that can express it.
+    fn entries(&self) -> impl Iterator<Item = Option<String>> {
+        self.params.iter().map(|(_, params)| {
+            let member = Member {
+                name: &self.name,
+                address: &params[0].1,
+                config: &params[1].1,
+            };
+            Some(member.to_string())
+                .filter(|it| it.len() < MAX_LIST_BYTES && director::members(it) == Ok(vec![member]))
+        })
+    }
+
+    fn new(
+        per_host: Vec<(&'m HostConfig, &'m VirtualServerBlock)>,
+        hosts: &'m [HostConfig],
+        builder: &mut ImportBuilder,
+    ) -> Self {
+        let (_, first) = per_host[0];
+        let at = &first.at;
+        let without: Vec<&str> = hosts
+            .iter()
+            .filter(|host| !per_host.iter().any(|(has, _)| has.name == host.name))
+            .map(|host| host.name.as_str())
+            .collect();
+        if !without.is_empty() {
+            let text = format!(
+                "the virtual server must run on every host that can hold its address, so it also runs \
+             on {}, whose keepalived.conf does not define it",
+                without.join(", ")
+            );
+            builder.note_no_equivalent(at, first.name.as_str(), text);
+        }
+        // Hosts without their own definition use that of the first host.
+        let params: Vec<(&str, Params)> = hosts
+            .iter()
+            .map(|host| {
+                let own = per_host.iter().find(|(has, _)| has.name == host.name);
+                let (from, server) = own.unwrap_or(&per_host[0]);
+                (host.name.as_str(), parameters(from, server))
+            })
+            .collect();
+        Self {
+            name: unique_id(&first.name, builder),
+            per_host,
+            params,
+        }
+    }
+}
+
+/// Returns the clone's id.
+fn write_clone(
+    at: &SourceLocation,
+    id: &str,
+    (agent, timeout_s): (&str, u32),
+    params: &[(&str, Params)],
     builder: &mut ImportBuilder,
 ) -> Result<String, BlockSyntaxError> {
-    let (_, first) = per_host[0];
-    let at = &first.at;
-    let without: Vec<&str> = hosts
-        .iter()
-        .filter(|host| !per_host.iter().any(|(has, _)| has.name == host.name))
-        .map(|host| host.name.as_str())
-        .collect();
-    if !without.is_empty() {
-        let text = format!(
-            "the virtual server must run on every host that can hold its address, so it also runs \
-             on {}, whose keepalived.conf does not define it",
-            without.join(", ")
-        );
-        builder.note_no_equivalent(at, first.name.as_str(), text);
-    }
-    // Hosts without their own definition use that of the first host.
-    let params: Vec<(&str, Params)> = hosts
-        .iter()
-        .map(|host| {
-            let own = per_host.iter().find(|(has, _)| has.name == host.name);
-            let (from, server) = own.unwrap_or(&per_host[0]);
-            (host.name.as_str(), parameters(from, server))
-        })
-        .collect();
-    let name = unique_id(&first.name, builder);
+    let operations = ["start interval=0", "stop interval=0", "monitor interval=5s"]
+        .map(|it| format!(" op {it} timeout={timeout_s}s"));
     builder.add_statement(
         at,
         &format!(
-            "primitive {name} ocf:systole:VirtualServer {} op start interval=0 timeout=20s op stop interval=0 timeout=20s op \
-             monitor interval=5s timeout=20s",
-            format_per_host(&params)
+            "primitive {id} ocf:systole:{agent} {}{}",
+            format_per_host(params),
+            operations.concat()
         ),
     )?;
-    let clone = unique_id(&format!("{name}-all"), builder);
-    builder.add_statement(at, &format!("clone {clone} {name}"))?;
-    subjects.add_virtual_server(&name, first);
+    let clone = unique_id(&format!("{id}-all"), builder);
+    builder.add_statement(at, &format!("clone {clone} {id}"))?;
+    Ok(clone)
+}
+
+fn write_constraints(
+    Server { name, per_host, .. }: &Server<'_>,
+    (id, clone): (&str, &str),
+    placed: &[(&FailoverUnit<'_>, String)],
+    subjects: &mut MailSubjects,
+    builder: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let (_, first) = per_host[0];
+    let at = &first.at;
+    subjects.add_virtual_server(name, first);
     let addresses: BTreeSet<_> = per_host
         .iter()
         .flat_map(|(_, server)| &server.addresses)
@@ -111,13 +246,20 @@ fn write_virtual_server(
         //
         // The colocation score is finite, so that the address stays up when this virtual server
         // stops. Other services may be using the address.
-        for line in [
-            format!("order {name}-before-{vip} Optional: {clone} {vip}"),
-            format!("colocation {vip}-beside-{name} 1000: {vip} {clone}"),
-            format!("location {vip}-sees-{name} {vip} rule 1000: lb-{name} eq 1"),
-        ] {
-            builder.add_statement(at, &line)?;
+        if !builder.is_taken(&format!("{id}-before-{vip}")) {
+            builder.add_statement(
+                at,
+                &format!("order {id}-before-{vip} Optional: {clone} {vip}"),
+            )?;
+            builder.add_statement(
+                at,
+                &format!("colocation {vip}-beside-{id} 1000: {vip} {clone}"),
+            )?;
         }
+        builder.add_statement(
+            at,
+            &format!("location {vip}-sees-{name} {vip} rule 1000: lb-{name} eq 1"),
+        )?;
     }
     if !has_address {
         builder.note_no_equivalent(
@@ -127,7 +269,7 @@ fn write_virtual_server(
              colocate the two: crm configure colocation ID inf: ADDRESS CLONE",
         );
     }
-    Ok(clone)
+    Ok(())
 }
 
 pub(super) fn parameters(host: &HostConfig, server: &VirtualServerBlock) -> Params {

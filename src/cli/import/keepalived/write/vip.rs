@@ -11,7 +11,7 @@ use crate::import::note::{BlockSyntaxError, SourceLocation};
 
 use super::ids::ResourceIds;
 use super::params::{Params, format_per_host};
-use super::{FailoverUnit, operations, placement, unique_id};
+use super::{FailoverUnit, address_list, operations, placement, unique_id};
 
 /// Makes failures expire, because keepalived users do not expect to clean them up manually.
 const FAILURE_TIMEOUT: &str = "failure-timeout=30s";
@@ -39,7 +39,7 @@ pub(super) fn write_vip_resources(
     builder: &mut ImportBuilder,
 ) -> Result<(String, Vec<String>), BlockSyntaxError> {
     let name = unique_id(unit.name, builder);
-    let mut parts = unit_parts(unit, &name, written, ids, builder);
+    let mut parts = unit_parts(unit, &name, written, ids, builder)?;
     let meta = format!(
         "meta resource-stickiness={} {FAILURE_TIMEOUT}",
         placement::stickiness(unit, builder)
@@ -55,6 +55,8 @@ pub(super) fn write_vip_resources(
     };
     if let [part] = parts.as_mut_slice()
         && !previous.is_collective(&group)
+        // Operators append services to the group of an instance with several addresses.
+        && !ids.lists.contains(&part.id)
     {
         if part.position.is_none() && !ids.is_reserved(&name) {
             part.id = name;
@@ -71,7 +73,7 @@ pub(super) fn write_vip_resources(
     }
     let addresses = parts
         .iter()
-        .take_while(|part| part.body.starts_with(ADDRESS_AGENT))
+        .take_while(|part| part.body.starts_with(ADDRESS_AGENT) || ids.lists.contains(&part.id))
         .count();
     let members: Vec<String> = parts.into_iter().map(|part| part.id).collect();
     let line = format!("group {group} {}{added} {meta}", members.join(" "));
@@ -104,13 +106,14 @@ fn unit_parts<'m>(
     written: &mut BTreeSet<HeldAddress>,
     ids: &mut ResourceIds,
     builder: &mut ImportBuilder,
-) -> Vec<Part<'m>> {
+) -> Result<Vec<Part<'m>>, BlockSyntaxError> {
     let (mut parts, mut routes) = (Vec::new(), Vec::new());
     for router in &unit.routers {
         let base = match unit.routers.len() {
             1 => name.to_owned(),
             _ => unique_id(&format!("{name}-{}", router.first().name), builder),
         };
+        let mut own = Vec::new();
         for (address, per_host) in distinct_addresses(router) {
             let at = &per_host[0].2.at;
             if !written.insert(address.clone()) {
@@ -120,6 +123,17 @@ fn unit_parts<'m>(
                 continue;
             }
             note_partial_address(router, &per_host, builder);
+            own.push((address, per_host));
+        }
+        let list = address_list::extract(&mut own, router, &base, ids, builder)?;
+        parts.extend(list.map(|it| Part {
+            at: &router.first().at,
+            id: it.id,
+            body: it.body,
+            position: it.position,
+        }));
+        for (address, per_host) in own {
+            let at = &per_host[0].2.at;
             let params: Vec<(&str, Params)> = per_host
                 .iter()
                 .map(|(host, it, address)| (host.name.as_str(), vip_params(address, it, host)))
@@ -133,7 +147,7 @@ fn unit_parts<'m>(
             let (position, id) = ids.retained(&address).unzip();
             parts.push(Part {
                 at,
-                id: id.unwrap_or_else(|| ids.allocate(&base, builder)),
+                id: id.unwrap_or_else(|| ids.allocate(&base, "ip", builder)),
                 body,
                 position,
             });
@@ -159,11 +173,11 @@ fn unit_parts<'m>(
             position: None,
         });
     }
-    parts
+    Ok(parts)
 }
 
 /// The hosts whose files define an address.
-type AddressDefinitions<'m> = Vec<(&'m HostConfig, &'m Instance, &'m Address)>;
+pub(super) type AddressDefinitions<'m> = Vec<(&'m HostConfig, &'m Instance, &'m Address)>;
 
 /// Returns the distinct addresses of a router.
 pub(super) fn distinct_addresses<'m>(
@@ -209,7 +223,7 @@ fn note_partial_address(
     }
 }
 
-fn vip_params(address: &Address, instance: &Instance, host: &HostConfig) -> Params {
+pub(super) fn vip_params(address: &Address, instance: &Instance, host: &HostConfig) -> Params {
     let mut params = vec![
         ("ip", address.ip.to_string()),
         ("cidr_netmask", address.prefix.to_string()),
