@@ -168,16 +168,29 @@ fn read_verified(secrets: &Path, rsc: &str, param: &str) -> Option<(String, Stri
     let signature =
         std::fs::read_to_string(companion_path(secrets, rsc, param, DIGEST_EXTENSION)).ok()?;
     let digest = digest::bytes(&content);
-    if Some(digest.as_str()) != signature.split_whitespace().next() {
-        return None;
-    }
-    let value = String::from_utf8_lossy(&content);
-    Some((value.trim_end_matches('\n').to_owned(), digest))
+    let value = String::from_utf8_lossy(&content)
+        .trim_end_matches('\n')
+        .to_owned();
+    // Pacemaker's `cibsecret` signs the value without the newline that it writes.
+    let signature = signature.split_whitespace().next()?;
+    (signature == digest || signature == digest::bytes(value.as_bytes())).then_some((value, digest))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reads_the_files_of_cibsecret() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("db")).unwrap();
+        std::fs::write(dir.path().join("db/pw"), "s3cret\n").unwrap();
+        std::fs::write(dir.path().join("db/pw.sign"), digest::bytes(b"s3cret")).unwrap();
+        assert_eq!(
+            Secret::read(dir.path(), "db", "pw").unwrap().value,
+            "s3cret"
+        );
+    }
 
     #[test]
     fn secrets_are_checked_against_their_signature() {
