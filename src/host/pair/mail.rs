@@ -73,3 +73,42 @@ async fn transfer(mail: &Mail, subject: &str) -> io::Result<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn follows_the_servers_replies() {
+        for (replies, is_sent) in [
+            (
+                "220-a\r\n220 b\r\n250\r\n250\r\n250\r\n354\r\n250\r\n",
+                true,
+            ),
+            ("220\r\n250\r\n550\r\n", false),
+        ] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let mail = Mail {
+                server: listener.local_addr().unwrap().to_string(),
+                from: "lb@example.org".into(),
+                to: vec!["ops@example.org".into()],
+                helo: "lb1".into(),
+                router_id: "LB".into(),
+                timeout: std::time::Duration::MAX,
+            };
+            let mut received = String::new();
+            let (result, _) = tokio::join!(transfer(&mail, "down"), async {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                stream.write_all(replies.as_bytes()).await.unwrap();
+                stream.read_to_string(&mut received).await.unwrap()
+            });
+            assert_eq!(
+                (
+                    result.is_ok(),
+                    received.contains("\r\nSubject: [LB] down\r\n")
+                ),
+                (is_sent, is_sent)
+            );
+        }
+    }
+}
