@@ -52,6 +52,7 @@ mod shared;
 #[cfg(any(debug_assertions, feature = "simulation"))]
 pub mod simulation;
 mod start;
+mod start_state;
 mod stop;
 mod supervisor;
 mod systemd_unit;

@@ -383,6 +383,11 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         incidents,
         event_counter: EventCounter::default(),
     };
+    // After a reload or a crash, standby would stop running resources.
+    let executor_out = match startup.resumed || !role.runs_resources() {
+        true => executor_out,
+        false => super::start_state::apply(paths.socket.clone(), name.to_string(), executor_out),
+    };
     let inbox = Inbox {
         changes,
         presence: presence_out,

@@ -12,6 +12,9 @@ use crate::takeover::{Logged, NO_FENCING, SLOW};
 use crate::two_nodes::on_two;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    ("lifecycle::start_state_applies_before_any_start", || {
+        on_stage_of(3, false, starts_in_standby)
+    }),
     (
         "lifecycle::end_of_quorum_kills_no_service",
         end_of_quorum_kills_no_service,
@@ -167,4 +170,22 @@ fn node_that_boots_slowly_is_not_fenced() {
         stage.cluster.await_all_online(30_000).unwrap();
         assert_eq!(count_in_logs(stage, "requesting fencing"), 0);
     });
+}
+
+fn starts_in_standby(Stage { lab, cluster, .. }: &Stage<'_>) {
+    lab.crash("host3").unwrap();
+    let is_off = || !lab.switch_log().is_empty() && cluster.online("host1").len() == 2;
+    cluster.wait("the fencing", 60_000, is_off).unwrap();
+    cluster.load("primitive home ocf:systole:IPaddr2 params ip=10.77.0.150\nlocation l home inf: host3\n").unwrap();
+    lab.boot("host3").unwrap();
+    let start = "PCMK_node_start_state=standby setsid -f systole daemon >/dev/null 2>&1";
+    cluster.run("host3", &["sh", "-c", start]).unwrap();
+    let is_standby = || {
+        cluster
+            .crm("host1", &["status"])
+            .is_ok_and(|it| it.contains("host3: standby"))
+    };
+    cluster.wait("standby", 60_000, is_standby).unwrap();
+    cluster.crm("host1", &["cluster", "wait"]).unwrap();
+    assert_eq!(lab.address_holds("host3", [10, 77, 0, 150].into()), []);
 }
