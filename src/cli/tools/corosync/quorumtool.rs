@@ -1,4 +1,4 @@
-//! `corosync-quorumtool`: votes, quorum and members. Only `-s` exits with status 2 when there is no
+//! `corosync-quorumtool`: votes, quorum and members. The status, which is the default, exits with 2 when there is no
 //! quorum.
 
 use std::io::Write as _;
@@ -72,13 +72,10 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             tool.line(&quorum::members(&membership, &style))
         }
         "monitor" => monitor(tool, &style),
-        other => {
+        _ => {
             let membership = MembershipView::fetch(&mut *tool.access)?;
             tool.line(&quorum::status(&membership, &style))?;
-            match other {
-                "status" => quorum::result(&membership),
-                _ => Ok(()),
-            }
+            quorum::result(&membership)
         }
     }
 }
