@@ -68,6 +68,11 @@ enum Command {
         The command stops and disables keepalived. Run it again after editing the file."
     )]
     Pair(cli::cmd::pair::PairArgs),
+    /// Replace Pacemaker on all nodes of its cluster while the services keep running
+    #[command(
+        after_help = "Examples:\n  systole migrate --dry-run\n  systole migrate\n  systole migrate --undo\n\nAfter an interruption, repeat the command on the same node."
+    )]
+    Migrate(systole_cli::cmd::migrate::MigrateArgs),
     /// Run this host's keepalived.conf, with keepalived's options and signals
     Keepalived(systole_cli::cmd::pair::KeepalivedArgs),
     /// Run resources for a cluster on a machine that is not a member (a remote node)
@@ -344,6 +349,7 @@ fn dispatch() -> ExitCode {
         Command::Init(init) => daemon::init(&init),
         Command::Token(token) => daemon::token(&token),
         Command::Join(join) => daemon::join(&join),
+        Command::Migrate(args) => systole_cli::cmd::migrate::main(&args),
         Command::Pair(pair) => cli::cmd::pair::main(&pair),
         Command::Remote(remote) => match remote.command {
             Some(RemoteCommand::Join(join)) => daemon::remote::join(&join),

@@ -58,7 +58,7 @@ def take_lines(name):
     return words
 
 
-def enter(packages):
+def enter(packages, names=("systole", "systole-pacemaker-tools")):
     """Runs the program again in namespaces without a route to the outside, and sets up the network."""
     if "HOSTS_CGROUP" not in os.environ:
         own = Path("/proc/self/cgroup").read_text().split("0::")[-1].strip()
@@ -70,7 +70,7 @@ def enter(packages):
         finally:
             within(10, lambda: not sh(f"find {group} -depth -type d -delete", check=False)[0])
     sh(f"""set -e; mount -t tmpfs tmpfs /mnt; cp {HERE}/power {HERE}/boot /mnt
-        for it in {packages}/*.deb; do dpkg-deb -x $it /mnt/packages; done
+        for it in {' '.join(names)}; do dpkg-deb -x {packages}/"$it"_*.deb /mnt/packages; done
         ip link set lo up; ip link add br0 up address 02:00:00:00:00:fe type bridge; ip address add 192.0.2.1/24 dev br0
         printf 'mc_setbmc 0x20\\nmc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02\\nmc_enable 0x20\\n' >/mnt/bmc""")
     for n in (1, 2, 3):

@@ -21,13 +21,15 @@ pub mod history;
 pub mod history_inspect;
 pub mod import;
 pub(crate) mod maintenance;
+#[doc(hidden)]
+pub mod migrate;
 pub mod node;
 #[doc(hidden)]
 pub mod pair;
 mod plan;
 pub(crate) mod ra;
 pub mod resource;
-mod secret;
+pub(crate) mod secret;
 mod shadow;
 pub mod simulate;
 pub(crate) mod site;

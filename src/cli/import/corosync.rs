@@ -2,6 +2,8 @@
 //! settings become resource configuration. Most either become arguments of `systole init` and
 //! `systole join`, or match Systole's default behaviour.
 
+pub(super) mod cluster;
+
 use std::net::IpAddr;
 
 use super::note::{BlockSyntaxError, SourceLocation};
@@ -285,6 +287,13 @@ pub(super) fn join_command(name: &str, address: &str) -> String {
     )
 }
 
+fn with_port(address: &str, port: &str) -> String {
+    match address.contains(':') {
+        true => format!("[{address}]:{port}"),
+        false => format!("{address}:{port}"),
+    }
+}
+
 /// Adds the setup steps: the first node creates the cluster, and the others join it.
 fn add_bootstrap_steps(
     nodes: &[Node],
@@ -292,12 +301,12 @@ fn add_bootstrap_steps(
     port: &str,
     builder: &mut ImportBuilder,
 ) {
-    let with_port = |address: &String| match address.contains(':') {
-        true => format!("[{address}]:{port}"),
-        false => format!("{address}:{port}"),
-    };
     for (number, node) in nodes.iter().enumerate() {
-        let addresses: Vec<String> = node.addresses.iter().map(with_port).collect();
+        let addresses: Vec<String> = node
+            .addresses
+            .iter()
+            .map(|it| with_port(it, port))
+            .collect();
         let addresses = addresses.join(" --address ");
         let cluster = cluster.map_or(String::new(), |name| format!(" --cluster {name}"));
         let Some(name) = &node.name else {

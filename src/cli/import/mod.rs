@@ -16,6 +16,7 @@ mod plugins;
 mod quotes;
 mod reload;
 
+pub(crate) use corosync::cluster::CorosyncCluster;
 pub(crate) use draft::ImportResult;
 pub(crate) use keepalived::PathPermissions;
 pub(crate) use kind::ImportFormat;

@@ -4,7 +4,7 @@ use std::{fs, io::Read};
 
 use crate::{
     args::{ApplyArgs, CommitArgs},
-    cmd::commit,
+    cmd::{commit, migrate::by_hand::ManualMigration},
     decode,
     failure::Failure,
     ops::load::{self, InputFormat, LoadInput, LoadMode},
@@ -105,7 +105,10 @@ fn load_file(
     if matches!(text.language, InputFormat::Crm) {
         super::warn_about_implicit_meta(shell, &source);
     }
+    let migration = ManualMigration::detect(shell, &source).filter(|_| !options.dry_run);
+    migration.iter().try_for_each(|it| it.copy_secrets(shell))?;
     let changes = commit::finish_edit(shell, before, options)?;
+    migration.inspect(|it| it.copy_state(shell));
     Ok(changes.map(|changes| match changes.is_empty() {
         true => "unchanged".to_owned(),
         false => format!("changed: {}", commit::format_changes(&changes)),

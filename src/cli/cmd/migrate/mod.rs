@@ -1,0 +1,127 @@
+//! `systole migrate`: hands a running cluster from Pacemaker to Systole, or back.
+//!
+//! Both run side by side in maintenance mode until the new one has probed every resource and would
+//! change nothing. The two directions have the same steps, because both have the same tools.
+
+pub(super) mod by_hand;
+mod check;
+mod hosts;
+mod journal;
+mod state;
+mod steps;
+
+use std::io::Write as _;
+use std::process::ExitCode;
+
+use clap::Args;
+
+use crate::{access, failure::Failure, rpc::Paths, shell::Shell, terms::CrmExit};
+use hosts::{Hosts, Stack};
+use journal::{Journal, Step};
+
+/// `systole migrate`.
+#[derive(Debug, Args)]
+pub struct MigrateArgs {
+    /// Only check the cluster and print the plan
+    #[arg(short = 'n', long)]
+    dry_run: bool,
+    /// Go back to Pacemaker, after a complete or an interrupted migration
+    #[arg(long)]
+    undo: bool,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    yes: bool,
+    /// Proceed even if resources would start, stop or move, or a failover might not work
+    #[arg(long)]
+    force: bool,
+    /// The command that runs its arguments, NODE COMMAND..., as root on another node
+    #[arg(
+        short = 'e',
+        long,
+        value_name = "COMMAND",
+        default_value = "ssh -o BatchMode=yes -o ConnectTimeout=10"
+    )]
+    rsh: String,
+}
+
+/// Runs `systole migrate`.
+pub fn main(args: &MigrateArgs) -> ExitCode {
+    let mut shell = Shell::new(access::connect_to_socket(Paths::from_env().socket));
+    let result = run(&mut shell, args);
+    let flushed = shell.out.flush().map_err(Failure::from);
+    let exit = result
+        .and(flushed)
+        .map_or_else(|failure| shell.fail(&failure), |()| CrmExit::OK);
+    ExitCode::from(u8::try_from(exit.0).unwrap_or(1))
+}
+
+fn run(shell: &mut Shell, args: &MigrateArgs) -> Result<(), Failure> {
+    let _lock = journal::lock()?;
+    let mut journal = prepare(args)?;
+    let target = journal.target;
+    if journal.remaining.is_empty() {
+        return shell.print_line(&format!("the migration to {target:?} is already complete"));
+    }
+    shell.print_line(&journal.describe())?;
+    shell.out.flush()?;
+    if args.dry_run {
+        return Ok(());
+    }
+    if !args.yes && !shell.confirm("Proceed?")? {
+        return Err(Failure::new(CrmExit::UNSAFE, "nothing was changed")
+            .with_hint("confirm at a terminal, or add --yes"));
+    }
+    let hosts = Hosts::new(&args.rsh, &journal.local);
+    while let Some(&step) = journal.remaining.first() {
+        journal.save()?;
+        shell.print_line(&format!("{} ...", step.describe(target)))?;
+        shell.out.flush()?;
+        steps::run(step, &hosts, &mut journal, args.force)
+            .map_err(|it| it.with_hint(advice(step, target)))?;
+        journal.remaining.remove(0);
+    }
+    journal.save()?;
+    let mode = if journal.stays_in_maintenance {
+        ", and is in maintenance mode as before"
+    } else {
+        ""
+    };
+    shell.print_line(&format!("{target:?} runs the cluster{mode}"))
+}
+
+/// Returns what remains to be done. Changes nothing.
+fn prepare(args: &MigrateArgs) -> Result<Journal, Failure> {
+    let target = if args.undo {
+        Stack::Pacemaker
+    } else {
+        Stack::Systole
+    };
+    match Journal::load()? {
+        Some(journal) if journal.target == target => Ok(journal.resumed()),
+        Some(journal) if args.undo => check::before_undo(&args.rsh, journal),
+        Some(journal) if !journal.remaining.is_empty() => Err(Failure::new(
+            CrmExit::UNSAFE,
+            "the return to Pacemaker is unfinished",
+        )
+        .with_hint("finish it first: systole migrate --undo")),
+        None if args.undo => Err(Failure::new(
+            CrmExit::NO_SUCH,
+            "no migration was begun on this node",
+        )
+        .with_hint("run this on the node where `systole migrate` ran")),
+        _ => check::before_migration(&args.rsh, args.force),
+    }
+}
+
+fn advice(step: Step, target: Stack) -> String {
+    let state = match (step, target) {
+        (Step::Start, Stack::Systole) => "Pacemaker still manages the resources",
+        _ => "the resources keep running, but are not monitored or recovered",
+    };
+    let back = if target == Stack::Systole {
+        ", or go back with `systole migrate --undo`"
+    } else {
+        ""
+    };
+    format!("{state}; remove the cause and repeat the command{back}")
+}

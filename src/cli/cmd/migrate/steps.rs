@@ -1,0 +1,248 @@
+//! Carries out the steps of a migration.
+
+use super::check::{all_online, maintenance_test, no_disruption, ready_to_fail_over, require};
+use super::hosts::{self, Hosts, Stack, quote, retry};
+use super::journal::{Journal, Step};
+use super::state;
+use crate::cib::Cib;
+use crate::failure::Failure;
+use crate::terms::CrmExit;
+use crate::xml::{self, Element};
+
+const WAIT: &str = "crm_resource --wait --timeout=600s";
+
+/// Runs one step.
+pub(super) fn run(
+    step: Step,
+    hosts: &Hosts,
+    journal: &mut Journal,
+    force: bool,
+) -> Result<(), Failure> {
+    let (target, source) = (journal.target, journal.target.other());
+    let verify = |journal: &Journal| {
+        let cib = hosts.cib(target)?;
+        all_online(&cib, journal)?;
+        match force || journal.stays_in_maintenance {
+            true => Ok(()),
+            false => no_disruption(hosts, target, &cib),
+        }
+    };
+    match (step, target) {
+        (Step::Start, Stack::Systole) => start_systole(hosts, journal),
+        (Step::Start, Stack::Pacemaker) => start_pacemaker(hosts, journal),
+        (Step::Pause, _) => {
+            set_maintenance(hosts, source, true)?;
+            journal.snapshot = xml::write::pretty(retry(|| idle_cib(hosts, source))?.root());
+            Ok(())
+        }
+        (Step::Transfer, _) => transfer(hosts, journal),
+        (Step::Verify, Stack::Systole) if !force => {
+            verify(journal).and_then(|()| ready_to_fail_over())
+        }
+        (Step::Verify, _) => verify(journal),
+        (Step::Stop, Stack::Systole) => stop_pacemaker(hosts, journal),
+        (Step::Stop, Stack::Pacemaker) => stop_systole(hosts, journal),
+        (Step::Resume, _) => {
+            let is_off = require(
+                &format!("! systemctl is-active {}", source.unit()),
+                &format!("{source:?} is running again; stop it"),
+            );
+            on_all(hosts, journal.nodes(), &is_off)?;
+            // A Pacemaker that never handed over only resumes its work.
+            if target == Stack::Systole && state::is_in_maintenance(&hosts.cib(target)?) {
+                verify(journal)?;
+            }
+            set_maintenance(hosts, target, journal.stays_in_maintenance)
+        }
+    }
+}
+
+fn on_all<'a>(
+    hosts: &Hosts,
+    mut names: impl Iterator<Item = &'a str>,
+    script: &str,
+) -> Result<(), Failure> {
+    names.try_for_each(|it| hosts.run(it, script).map(drop))
+}
+
+fn set_maintenance(hosts: &Hosts, stack: Stack, is_on: bool) -> Result<(), Failure> {
+    hosts.here(&stack.tool(&format!(
+        "crm_attribute --name maintenance-mode --update {is_on}"
+    )))?;
+    if state::is_in_maintenance(&hosts.cib(stack)?) != is_on {
+        return Err(Failure::new(
+            CrmExit::CONFIG,
+            "a rule or a second property set overrides maintenance-mode",
+        ));
+    }
+    hosts.here(&stack.tool(WAIT)).map(drop)
+}
+
+/// Returns the CIB, unless an operation that began before maintenance mode is still running.
+fn idle_cib(hosts: &Hosts, stack: Stack) -> Result<Cib, Failure> {
+    let cib = hosts.cib(stack)?;
+    let mut all = cib.status().into_iter().flat_map(Element::descendants);
+    match all.find(|it| it.get("op-status") == Some("-1") && it.get("interval") == Some("0")) {
+        Some(it) => Err(Failure::new(
+            CrmExit::UNSAFE,
+            format!(
+                "{} is still running",
+                it.get("operation_key").unwrap_or("an operation")
+            ),
+        )),
+        None => Ok(cib.clone()),
+    }
+}
+
+/// Forms the cluster. Nodes join in Corosync's order, on which the keys of `fence_scsi` depend.
+fn start_systole(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    let cluster = &journal.cluster;
+    let first = journal.nodes().next().unwrap_or_default();
+    let nodes = cluster.nodes.iter().map(|(name, addresses)| {
+        let addresses = String::from_iter(
+            addresses
+                .iter()
+                .map(|it| format!(" --address {}", quote(it))),
+        );
+        (name, "voter", format!("--name {}{addresses}", quote(name)))
+    });
+    let profile = match &*cluster.profile {
+        "normal" => String::new(),
+        name => format!(
+            "file=/etc/systole/systole.toml; mkdir -p /etc/systole; [ -s $file ] || echo >$file\n\
+             grep -q '^ *profile' $file || sed -i '1i profile = \"{name}\"' $file\n"
+        ),
+    };
+    for (host, role, options) in nodes.chain(
+        cluster
+            .witness
+            .iter()
+            .map(|it| (it, "witness", String::new())),
+    ) {
+        if hosts
+            .run(host, " [ -e /var/lib/systole/node.toml ]")
+            .is_err()
+        {
+            let command = if host == first {
+                format!("systole init --cluster {} {options}", quote(&cluster.name))
+            } else {
+                let token = retry(|| {
+                    hosts.run(first, &format!("systole token --role {role} --valid 10m"))
+                })?;
+                format!(
+                    "echo {} | systole join --wait=30s {options} -",
+                    quote(token.split_whitespace().last().unwrap_or_default())
+                )
+            };
+            hosts.run(host, &format!("{profile}{command}"))?;
+        }
+        hosts.run(host, "systemctl -q enable --now systole")?;
+    }
+    retry(|| all_online(&hosts.cib(Stack::Systole)?, journal))
+}
+
+fn corosync_units(journal: &Journal) -> &'static str {
+    if journal.cluster.witness.is_some() {
+        "corosync corosync-qdevice"
+    } else {
+        "corosync"
+    }
+}
+
+fn start_pacemaker(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    for units in [corosync_units(journal), "pacemaker"] {
+        on_all(hosts, journal.nodes(), &format!("systemctl start {units}"))?;
+    }
+    for (node, units) in journal.enabled.iter().filter(|it| !it.1.is_empty()) {
+        hosts.run(node, &format!("systemctl -q enable {units}"))?;
+    }
+    retry(|| all_online(&hosts.cib(Stack::Pacemaker)?, journal))?;
+    set_maintenance(hosts, Stack::Pacemaker, true)
+}
+
+fn transfer(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    let (target, source) = (journal.target, Cib::new(hosts::parse(&journal.snapshot)?));
+    let (from, to) = (target.other().secrets(), target.secrets());
+    for name in state::secrets(&source).iter().map(|it| quote(it)) {
+        on_all(
+            hosts,
+            journal.nodes(),
+            &format!("umask 077; mkdir -p {to}; cd {from}; cp --parents {name} {name}.sign {to}"),
+        )?;
+    }
+    let (status, current) = (state::status_commands(&source, target), hosts.cib(target)?);
+    let (upgrade, replace) = (
+        target.tool("cibadmin --upgrade --force"),
+        target.tool("cibadmin --replace --scope configuration --xml-file $file"),
+    );
+    // Agents read node attributes in their probes.
+    hosts.with_file(
+        &state::configuration(&source, &current, target)?,
+        &format!("{status}{upgrade}\n{replace}"),
+    )?;
+    if current
+        .section("resources")
+        .is_some_and(Element::has_children)
+    {
+        // The earlier probes may have had other parameters. A refresh also deletes the fail counts.
+        hosts.here(
+            &[WAIT, "crm_resource --refresh"]
+                .map(|it| target.tool(it))
+                .join("\n"),
+        )?;
+    }
+    hosts.here(&format!("{wait}\n{status}{wait}", wait = target.tool(WAIT)))?;
+    retry(|| idle_cib(hosts, target))?;
+    if target == Stack::Systole {
+        if let Some(ms) = journal.cluster.loss_timeout_ms {
+            hosts.here(&format!(
+                "systole crm_attribute --name node-loss-timeout --update {ms}ms"
+            ))?;
+        }
+        if journal.cluster.is_two_node {
+            retry(|| hosts.here("systole crm cluster two-node on"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns a script that fails if stopping this cluster manager would stop resources.
+fn require_idle(stack: Stack) -> String {
+    let has_resources = stack.tool("cibadmin --query --xpath //primitive");
+    let condition = format!(
+        "! systemctl is-active {} || {} || {{ {has_resources}; [ $? = 105 ]; }}",
+        stack.unit(),
+        maintenance_test(stack)
+    );
+    require(
+        &condition,
+        &format!("{stack:?} has left maintenance mode, or does not respond"),
+    )
+}
+
+fn stop_pacemaker(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    on_all(
+        hosts,
+        journal.nodes(),
+        &(require_idle(Stack::Pacemaker) + "systemctl -q disable --now pacemaker"),
+    )?;
+    // Last, so that no Pacemaker loses quorum.
+    on_all(
+        hosts,
+        journal.nodes(),
+        &format!("systemctl -q disable --now {}", corosync_units(journal)),
+    )
+}
+
+fn stop_systole(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    on_all(hosts, journal.nodes(), &require_idle(Stack::Systole))?;
+    // All at once, while the cluster has quorum to record it.
+    on_all(
+        hosts,
+        journal.hosts(Stack::Systole),
+        "systemctl -q disable systole; systemctl stop --no-block systole",
+    )?;
+    let set_aside = "systemctl stop systole\n\
+                     [ ! -d /var/lib/systole ] || mv /var/lib/systole /var/lib/systole.undone-$(date +%s)";
+    on_all(hosts, journal.hosts(Stack::Systole), set_aside)
+}

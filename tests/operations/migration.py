@@ -1,0 +1,208 @@
+"""migration.py DEBS [CASE...]: migrates clusters of Debian's Pacemaker, cuts a node's power, and migrates back. Needs root."""
+
+import contextlib
+import socket
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+
+from hosts import NAMES, SHARED, Host, enter, need, sh, take_lines
+
+VIP = "192.0.2.100"
+MIGRATE = "systole migrate --yes --rsh /mnt/rsh"
+# Stands in for ssh: this process runs the command in the host's namespaces.
+RSH = """#!/usr/bin/python3 -S
+import socket, sys
+peer = socket.socket(socket.AF_UNIX)
+peer.connect("/mnt/rsh.socket")
+socket.send_fds(peer, [" ".join(sys.argv[1:]).encode()], [0, 1, 2])
+sys.exit(int(peer.recv(9)))
+"""
+PREPARATION = """set -e; rm /etc/corosync/corosync.conf
+printf '192.0.2.1%s host%s\\n' 1 1 2 2 3 3 >>/etc/hosts
+install -d -o hacluster -g haclient /var/lib/pacemaker/{,cib,pengine,cores,blackbox}
+printf '[Service]\\nExecStartPre=sh -c "echo %%H >>/mnt/starts"\\nExecStart=sleep infinity\\n' >/etc/systemd/system/app.service
+cp /mnt/corosync.conf /etc/corosync; systemctl daemon-reload"""
+SECRET = """install -d -m 700 /var/lib/pacemaker/lrm/secrets/{0}; cd /var/lib/pacemaker/lrm/secrets/{0}
+echo secret >password; printf secret | md5sum | cut -c-32 >password.sign"""
+DEVICE = """primitive fence-host{0} stonith:fence_ipmilan params ip=203.0.113.1{0} username=admin password="lrm://" \
+auth=md5 pcmk_host_list=host{0}
+"""
+COMMON = f"""rsc_defaults resource-stickiness=100
+property stonith-enabled=true stonith-action=off dc-deadtime=5s
+primitive vip ocf:heartbeat:IPaddr2 params ip={VIP} cidr_netmask=24 op monitor interval=10s
+primitive app systemd:app op monitor interval=10s
+"""
+hosts = {}
+
+
+def serve_rsh():
+    def serve(peer):
+        words, streams, *_ = socket.recv_fds(peer, 4096, 3)
+        name, command = words.decode().split(" ", 1)
+        with peer, open(streams[0]) as stdin, open(streams[1], "w") as out, open(streams[2], "w") as errors:
+            line = f"nsenter -t {hosts[name].pid} -m -n -u -i -p -C {command}"
+            code = subprocess.call(line.split(), stdin=stdin, stdout=out, stderr=errors)
+            with contextlib.suppress(BrokenPipeError):
+                peer.send(b"%d" % code)
+
+    (SHARED / "rsh").write_text(RSH)
+    (SHARED / "rsh").chmod(0o755)
+    listener = socket.create_server("/mnt/rsh.socket", family=socket.AF_UNIX)
+    while True:
+        threading.Thread(target=serve, args=[listener.accept()[0]], daemon=True).start()
+
+
+def pacemaker(count, quorum, configuration, totem=""):
+    """Starts a fenced Pacemaker cluster on the first hosts, and returns them."""
+    nodes = "".join(f"node {{\nname: host{n}\nnodeid: {9 - n}\nring0_addr: 192.0.2.1{n}\n}}\n" for n in range(1, count + 1))
+    (SHARED / "corosync.conf").write_text(
+        f"totem {{\nversion: 2\ncluster_name: shop\n{totem}\n}}\nsystem {{\nsched_rr: no\nmove_to_root_cgroup: no\n}}\n"
+        f"quorum {{\nprovider: corosync_votequorum\n{quorum}\n}}\nnodelist {{\n{nodes}}}\n"
+    )
+    has_device = "device" in quorum
+    for name in NAMES[: count + has_device]:
+        hosts[name] = Host(name)
+        hosts[name].run("\n".join([PREPARATION, *(SECRET.format(f"fence-{it}") for it in NAMES)]))
+    if has_device:
+        hosts["host3"].run("mkdir /run/corosync-qnetd; systemd-run corosync-qnetd -f -s off")
+    members = list(hosts.values())[:count]
+    for host in members:
+        host.run("systemctl enable --now corosync pacemaker" + " corosync-qdevice" * has_device)
+    await_online("", count)
+    (SHARED / "load.crm").write_text(COMMON + "".join(DEVICE.format(n + 1) for n in range(count)) + configuration)
+    members[0].run("/usr/sbin/crm -F configure load update /mnt/load.crm")
+    return members
+
+
+def await_online(via, count):
+    need("all nodes", lambda: f"Online: [ {' '.join(NAMES[:count])} ]" in hosts["host1"].output(f"{via} crm_mon -1"))
+
+
+def holder():
+    return next((it for it in hosts.values() if it.is_on and it.succeeds("systemctl is-active app")), None)
+
+
+def undisturbed(*commands):
+    """Runs commands on host1, and checks that the service and everything before it in its group keep running."""
+    need("the service", holder)
+    before = holder()
+    take_lines("starts"), take_lines("fenced")
+    for command in commands:
+        began = time.monotonic()
+        hosts["host1"].run(command)
+        print(f"  {time.monotonic() - began:.0f} s: {command}")
+    time.sleep(5)
+    assert (holder(), take_lines("starts"), take_lines("fenced")) == (before, [], [])
+
+
+def interrupted(words, options=""):
+    """Returns a command that kills a migration as it begins a step."""
+    wait = f"until grep -q '^{words}.* \\.\\.\\.' /run/out; do kill -0 $! || {{ cat /run/out; exit 1; }}; sleep 0.1; done"
+    return f": >/run/out; {MIGRATE} {options} >>/run/out 2>&1 & {wait}; sleep 0.3; kill -9 $!; wait; true"
+
+
+def lose_holder(via, count):
+    lost = holder()
+    lost.crash()
+    need("the failover", holder)
+    lost.power_on()
+    await_online(via, count)
+    hosts["host1"].run(f"{via} crm_resource --wait")
+
+
+def there_and_back(count, forth=(), back=()):
+    need("the service", holder)
+    hosts["host1"].run("crm_resource --wait")
+    undisturbed(*forth, MIGRATE, "! systemctl is-active pacemaker corosync")
+    lose_holder("systole", count)
+    hosts["host1"].run("crm -w configure primitive added ocf:heartbeat:Dummy")
+    undisturbed(*back, f"{MIGRATE} --undo", "! systemctl is-active systole", "crm_resource -r added -W | grep host")
+    lose_holder("", count)
+
+
+def database():
+    """A fenced pair with PostgreSQL on shared storage, under a writing client."""
+    programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
+    sh(f"""set -e; cd /mnt; install -d -o postgres pg; runuser -u postgres -- {programs}/initdb -N -A trust pg
+        echo 'host all all all trust' >>pg/pg_hba.conf; echo "listen_addresses='*'" >>pg/postgresql.conf""")
+    text = f"primitive db ocf:heartbeat:pgsql params pgctl={programs}/pg_ctl pgdata=/mnt/pg op monitor interval=10s timeout=60s\n"
+    pacemaker(2, "two_node: 1", text + "group all vip db app\n")
+    psql, acknowledged, done = f"timeout 3 {programs}/psql -h {VIP} -U postgres -qAtc", set(), threading.Event()
+    need("the database", lambda: not sh(f"{psql} 'create table if not exists rows (n bigint)'", check=False)[0])
+
+    def write():
+        while not done.wait(0.2):
+            number = str(time.monotonic_ns())
+            if not sh(f"{psql} 'insert into rows values ({number})'", check=False)[0]:
+                acknowledged.add(number)
+
+    writer = threading.Thread(target=write, daemon=True)
+    writer.start()
+    there_and_back(2)
+    done.set()
+    writer.join()
+    assert acknowledged and acknowledged <= set(sh(f"{psql} 'select n from rows'")[1].split())
+    print(f"  {len(acknowledged)} acknowledged rows, none lost")
+
+
+def rules():
+    """Three nodes with a ping rule, a ticket and a promotable clone. Each step is interrupted."""
+    first, *_ = pacemaker(3, "", """group all vip app
+primitive ping ocf:pacemaker:ping params host_list=192.0.2.1 attempts=1 dampen=1 op monitor interval=10s timeout=60s
+clone pings ping
+location connected all rule -inf: not_defined pingd or pingd lte 0
+rsc_ticket here site: all loss-policy=stop
+primitive state ocf:pacemaker:Stateful
+clone states state meta promotable=true
+primitive dlm ocf:pacemaker:controld meta target-role=Stopped
+""", "token: 6000")
+    code, text = first.run(MIGRATE, check=False)
+    assert code == 107 and "dlm" in text and not first.succeeds("ls /var/lib/systole*/*"), text
+    first.run("crm_resource -D -r dlm -t primitive; crm_ticket -t site -g -f")
+    forth = [interrupted("Copy"), f"{MIGRATE} --undo", *map(interrupted, ["Start", "Put", "Copy", "Check", "Stop", "Let"])]
+    there_and_back(3, forth, [interrupted(it, "--undo") for it in ["Start", "Copy", "Stop"]])
+
+
+def witness():
+    """A pair whose quorum device becomes a witness."""
+    device = "device {\nmodel: net\nvotes: 1\nnet {\nhost: host3\ntls: off\nalgorithm: ffsplit\n}\n}"
+    pacemaker(2, device, "group all vip app\n")
+    refused = f"! {MIGRATE} 2>/run/errors && grep fence-host2 /run/errors && systemctl is-active pacemaker"
+    forth = ["ip route add unreachable 203.0.113.12", refused, "ip route delete 203.0.113.12"]
+    there_and_back(2, forth, back=["crm status | grep 'host3 (witness)'"])
+
+
+def by_hand():
+    """The manual's separate steps, for a pair with secrets and a ticket."""
+    first, second = pacemaker(2, "two_node: 1", "group all vip app\nrsc_ticket here site: all loss-policy=stop\n")
+    first.run("crm_ticket -t site -g -f; crm_resource --wait; crm_attribute -n maintenance-mode -v true; cibadmin -Q >/mnt/cib")
+    for host in first, second:
+        host.run("systemctl disable --now pacemaker corosync")
+    first.run(f"systole init --address {first.address}")
+    need("the daemon", lambda: first.succeeds("systole token >/mnt/token"))
+    second.run(f"systole join --address {second.address} --file /mnt/token")
+    undisturbed("crm -w configure load replace /mnt/cib", "crm -w configure property maintenance-mode=false")
+    lose_holder("systole", 2)
+
+
+def main():
+    enter(Path(sys.argv[1]).resolve(), ["systole"])
+    threading.Thread(target=serve_rsh, daemon=True).start()
+    for case in [it for it in (database, rules, witness, by_hand) if it.__name__ in sys.argv[2:] or not sys.argv[2:]]:
+        print(case.__name__)
+        try:
+            case()
+        except (OSError, AssertionError):
+            for host in hosts.values():
+                print(host.output("timeout 5 crm_mon -1Ar; systole crm status; journalctl -n 25 -o cat"))
+            raise
+        while hosts:
+            hosts.popitem()[1].crash()
+    print("passed")
+
+
+if __name__ == "__main__":
+    main()
