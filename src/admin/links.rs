@@ -9,6 +9,7 @@ const NAMES: &[&str] = &[
     "crm_simulate",
     "attrd_updater",
     "cibadmin",
+    "cibsecret",
     "corosync-cfgtool",
     "corosync-cmapctl",
     "corosync-quorumtool",

@@ -154,6 +154,7 @@ pub(crate) type ToolFn = fn(&mut Tool, &[String]) -> Result<(), Failure>;
 pub(crate) const TOOLS: &[(&str, ToolFn)] = &[
     ("attrd_updater", tools::attrd_updater::run),
     ("cibadmin", tools::cibadmin::run),
+    ("cibsecret", tools::cibsecret::run),
     ("corosync-cfgtool", tools::corosync::cfgtool::run),
     ("corosync-cmapctl", tools::corosync::cmapctl::run),
     ("corosync-quorumtool", tools::corosync::quorumtool::run),

@@ -34,6 +34,18 @@ fn create_subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
     Some(dir)
 }
 
+/// Provides the paths by which agents and monitoring programs recognize a cluster node, unless
+/// Pacemaker itself is installed.
+pub(super) fn link_pacemaker_socket(paths: &Paths) {
+    let is_replaced =
+        std::fs::read_link("/usr/sbin/crm_mon").is_ok_and(|it| it.ends_with("systole"));
+    if is_replaced && paths.socket == Paths::new(None).socket {
+        // They exist after a reload.
+        let _ = DirBuilder::new().mode(0o755).create("/run/crm");
+        let _ = std::os::unix::fs::symlink(&paths.socket, "/run/crm/cib_ro");
+    }
+}
+
 /// Where running agents are registered.
 pub(super) fn agent_registry_path(paths: &Paths) -> PathBuf {
     create_subdirectory(paths, "agents").unwrap_or_else(|| paths.data.join("run/agents"))

@@ -294,6 +294,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     )
     .await?;
     let _admin_listener = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
+    runtime::link_pacemaker_socket(&paths);
     let mut guard_probe = guard::GuardProbe::new(&paths, &config);
     guard::process::connect_or_spawn(&paths, &program, &guard_client, &mut guard_probe).await;
     let router_steps = Arc::default();

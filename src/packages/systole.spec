@@ -73,10 +73,12 @@ cp -a %{systole_root}/. %{buildroot}
 /usr/sbin/pacemaker*
 /usr/sbin/stonith_admin
 /usr/lib/pacemaker
+/usr/lib/systemd/system/corosync.service
+/usr/lib/systemd/system/pacemaker.service
 /usr/share/pacemaker
 /usr/share/man/man8/attrd_updater*
 /usr/share/man/man8/c*_*
-/usr/share/man/man8/cibadmin*
+/usr/share/man/man8/cib*
 /usr/share/man/man8/corosync*
 /usr/share/man/man8/crmadmin*
 /usr/share/man/man8/iso8601*

@@ -27,6 +27,13 @@ fn secret_reaches_all_hosts_including_one_that_was_down() {
         }
         let shown = cluster.crm("host2", &["configure", "save", "-", "p"]);
         assert!(shown.unwrap().contains("lrm://"));
+        assert_eq!(
+            cluster
+                .systole("host2", &["cibsecret", "get", "p", "passwd"])
+                .unwrap()
+                .trim(),
+            "s3cret"
+        );
         lab.boot("host3").unwrap();
         cluster.start_daemon("host3").unwrap();
         cluster.await_all_online(30_000).unwrap();

@@ -356,9 +356,17 @@ fn query(
         .iter()
         .map(|pair| (pair.name.as_str(), pair.value.as_str()))
         .collect();
-    if let (true, NameSelector::Exact(name), Some(default)) =
-        (shown.is_empty(), names, &options.default)
-    {
+    let implied = match names {
+        NameSelector::Exact(name) if shown.is_empty() && section == "crm_config" => {
+            implied_property(tool, name)
+        }
+        _ => None,
+    };
+    if let (true, NameSelector::Exact(name), Some(default)) = (
+        shown.is_empty(),
+        names,
+        implied.as_ref().or(options.default.as_ref()),
+    ) {
         shown.push((name, default));
     }
     if shown.is_empty() {
@@ -368,6 +376,17 @@ fn query(
         print_value(tool, section, name, value, options)?;
     }
     Ok(())
+}
+
+/// Returns a property that Pacemaker writes into its CIB, and for which clients wait.
+fn implied_property(tool: &mut Tool, name: &str) -> Option<String> {
+    let mut cluster = || tool.access.whole().ok()?.1;
+    match name {
+        "dc-version" => cluster().map(|_| env!("CARGO_PKG_VERSION").to_owned()),
+        "cluster-infrastructure" => cluster().map(|_| "systole".to_owned()),
+        "cluster-name" => cluster().map(|it| it.name),
+        _ => None,
+    }
 }
 
 fn print_value(

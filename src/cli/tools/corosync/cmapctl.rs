@@ -26,6 +26,9 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('h', "help", false),
 ];
 
+/// The default of `node-loss-timeout`, except with the fast timing profile.
+const DEFAULT_TOKEN_MS: u64 = 5_000;
+
 /// A key, its value type and its value.
 type CmapEntry = (String, &'static str, String);
 
@@ -53,7 +56,19 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let entries = if stats {
         Vec::new()
     } else {
-        entries(&membership)
+        let mut all = entries(&membership);
+        let token_ms = match crate::clock::effective_options(&tool.access.cib()?)
+            .span_ms("node-loss-timeout")
+        {
+            0 => DEFAULT_TOKEN_MS,
+            ms => ms,
+        };
+        all.extend(
+            ["runtime.config.totem.token", "totem.token"]
+                .map(|it| (it.to_owned(), "u32", token_ms.to_string())),
+        );
+        all.sort();
+        all
     };
     let words = std::mem::take(&mut parser.free);
     if !get {
