@@ -78,16 +78,23 @@ pub(super) fn build_execution(
         (ExecStatus::Error, 7 | 8 | 190 | 191) => ExecStatus::Done,
         (status, _) => status,
     };
+    // A failed reload is recorded as a probe, where these results mean that the resource is not running.
+    let is_masked = status == ExecStatus::NotInstalled
+        || matches!(outcome.rc, OcfExit::NOT_INSTALLED | OcfExit::INVALID_PARAM);
+    let (status, rc) = match command.op.task {
+        Verb::Reload | Verb::ReloadAgent if is_masked => (ExecStatus::Done, OcfExit::ERROR),
+        _ => (status, outcome.rc),
+    };
     let pair = |a: &str, b: &str| Some((command.meta(a)?.to_owned(), command.meta(b)?.to_owned()));
     let notifies = command.op.task == Verb::Notify;
     let mut execution = Execution {
         agent: command.agent.clone(),
-        op: recorded_op(command, status, outcome.rc),
+        op: recorded_op(command, status, rc),
         key: command.key.clone(),
         call_id,
         ticket: call_id,
         status,
-        rc: outcome.rc,
+        rc,
         exit_reason: String::new(),
         last_rc_change_s,
         exec_ms: times.map(|(run, _)| run),

@@ -650,11 +650,13 @@ fn reload_is_recorded_as_start() {
     );
     harness.execute(0, "a_reload-agent_0", "");
     assert_eq!(harness.finish_run(1, 1, 0), "result a_start_0 #1 0:0 @1000");
-    harness.execute(2, "a_reload-agent_0", "");
-    assert_eq!(
-        harness.finish_run(3, 2, 1),
-        "result a_monitor_0 #2 0:1 @1000"
-    );
+    for (run, rc) in [(2, 1), (3, 2), (4, 5)] {
+        harness.execute(3, "a_reload-agent_0", "");
+        assert_eq!(
+            harness.finish_run(3, run, rc),
+            format!("result a_monitor_0 #{run} 0:1 @1000")
+        );
+    }
 }
 
 #[test]
