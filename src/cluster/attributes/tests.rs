@@ -405,6 +405,17 @@ fn externally_deleted_value_is_rewritten() {
 }
 
 #[test]
+fn backlog_shares_a_write() {
+    let mut node = Node::writer(1);
+    let first =
+        Vec::from_iter((0..100).flat_map(|n| writes(&node.set(&format!("a{n}"), Some("1")))));
+    let rest = writes(&node.step(Event::Written(first[0].0, Ok(()))));
+    assert_eq!((first.len(), rest.len()), (16, 1));
+    let cib = apply(&Cib::empty(), &rest[0].1).cib;
+    assert!((16..100).all(|n| attribute::get(&cib, "1", &format!("a{n}")) == Some("1")));
+}
+
+#[test]
 fn failed_write_is_retried_with_one_in_flight() {
     let mut node = Node::writer(1);
     let first = writes(&node.set("a", Some("1")));

@@ -1,5 +1,5 @@
 //! Reconciles the transient attributes in the CIB with the in-memory values. Each attribute is
-//! written in its own transaction, and at most one transaction per attribute is in flight.
+//! written in its own transaction unless there is a backlog, and at most one transaction per attribute is in flight.
 //! // rules/cluster §15.4
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,7 +90,6 @@ impl CachedNode {
 #[derive(Debug)]
 struct InFlightWrite {
     id: WriteId,
-    name: String,
     values: Vec<AttributeChange>,
     until: Mono,
 }
@@ -117,6 +116,9 @@ impl Writer {
 
 /// Timeout after which an unfinished write is retried, in milliseconds.
 const WRITE_TIMEOUT_MS: u64 = 120_000;
+
+/// With more writes, attributes share them. Raft remembers only a client's latest writes.
+const MAX_IN_FLIGHT: usize = 16;
 
 /// Minimum delay before retrying a failed write, in milliseconds.
 const RETRY_DELAY_MS: u64 = 2_000;
@@ -216,11 +218,17 @@ impl AttributeManager {
     /// Writes all values that differ from the CIB and are not being dampened.
     pub(super) fn write(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.writer.in_flight.retain(|write| write.until > now);
-        if !self.writer.is_writer {
+        let free = MAX_IN_FLIGHT - self.writer.in_flight.len();
+        if !self.writer.is_writer || free == 0 {
             return;
         }
-        let in_flight: BTreeSet<&String> =
-            self.writer.in_flight.iter().map(|it| &it.name).collect();
+        let in_flight: BTreeSet<&String> = self
+            .writer
+            .in_flight
+            .iter()
+            .flat_map(|it| &it.values)
+            .map(|it| &it.name)
+            .collect();
         let mut new_writes = Vec::new();
         for (name, attribute) in &self.attributes {
             let is_dampened = attribute.due.is_some_and(|due| due > now);
@@ -230,14 +238,15 @@ impl AttributeManager {
             }
             let (commands, values) = self.differences(name, attribute);
             if !commands.is_empty() {
-                new_writes.push((name.clone(), values, commands));
+                new_writes.push((values, commands));
             }
         }
-        for (name, values, commands) in new_writes {
+        for batch in new_writes.chunks(new_writes.len().div_ceil(free).max(1)) {
+            let values = batch.iter().flat_map(|it| it.0.clone()).collect();
+            let commands = batch.iter().flat_map(|it| it.1.clone()).collect();
             let id = self.writer.next_id();
             self.writer.in_flight.push(InFlightWrite {
                 id,
-                name,
                 values,
                 until: now.plus(WRITE_TIMEOUT_MS),
             });
@@ -265,7 +274,10 @@ impl AttributeManager {
                 effects.push(Effect::Changed(write.values));
             }
             Err(_) => {
-                if let Some(attribute) = self.attributes.get_mut(&write.name) {
+                for change in &write.values {
+                    let Some(attribute) = self.attributes.get_mut(&change.name) else {
+                        continue;
+                    };
                     let wait = attribute.kind.dampening_ms.max(RETRY_DELAY_MS);
                     attribute.due = Some(now.plus(wait));
                 }
