@@ -198,7 +198,7 @@ pub struct Machine {
     pools: BTreeMap<String, Pool>,
     check_states: BTreeMap<CheckId, CheckState>,
     /// Virtual servers that use each check.
-    users: BTreeMap<CheckId, Vec<String>>,
+    users: BTreeMap<CheckId, BTreeSet<String>>,
     /// Next run time of each check that is not in progress.
     schedule: BTreeSet<(Mono, CheckId)>,
     addresses: Vec<LocalAddress>,
@@ -215,14 +215,17 @@ impl Machine {
                 drained,
                 known: saved,
             } => {
+                let before =
+                    Vec::from_iter(self.pools.get(&name).into_iter().flat_map(Pool::checks));
                 self.configure(now, &name, service, drained, saved);
                 self.reevaluate(&name, effects);
-                self.drop_unused_checks(effects);
+                self.update_users(&name, before, effects);
             }
             Event::Unwanted { name } => {
                 if let Some(pool) = self.pools.remove(&name) {
+                    let before = pool.checks().collect();
                     pool.shut_down(&name, effects);
-                    self.drop_unused_checks(effects);
+                    self.update_users(&name, before, effects);
                 }
             }
             Event::Answered {
@@ -369,27 +372,22 @@ impl Machine {
         }
     }
 
-    /// Drops unused checks.
-    fn drop_unused_checks(&mut self, effects: &mut Vec<Effect>) {
-        self.users.clear();
-        for (name, pool) in &self.pools {
-            for check in pool.checks() {
-                let users = self.users.entry(check).or_default();
-                // Two servers of one pool may share a check.
-                if users.last() != Some(name) {
-                    users.push(name.clone());
-                }
+    /// Records the checks of a virtual server, and drops those of `before` that are now unused.
+    fn update_users(&mut self, name: &str, before: Vec<CheckId>, effects: &mut Vec<Effect>) {
+        for id in &before {
+            self.users.entry(*id).or_default().remove(name);
+        }
+        for id in self.pools.get(name).into_iter().flat_map(Pool::checks) {
+            self.users.entry(id).or_default().insert(name.to_owned());
+        }
+        for id in before {
+            if self.users.get(&id).is_some_and(BTreeSet::is_empty) {
+                self.users.remove(&id);
+                let due = self.check_states.remove(&id).and_then(|it| it.due());
+                due.map(|due| self.schedule.remove(&(due, id)));
+                effects.push(Effect::Forget(id));
             }
         }
-        let (users, schedule) = (&self.users, &mut self.schedule);
-        self.check_states.retain(|id, state| {
-            let is_used = users.contains_key(id);
-            if !is_used {
-                state.due().map(|due| schedule.remove(&(due, *id)));
-                effects.push(Effect::Forget(*id));
-            }
-            is_used
-        });
     }
 
     /// Starts the checks that are due. A check is skipped if all virtual servers that use it are
