@@ -159,7 +159,7 @@ def failover(args: Namespace, hosts: list[Host]) -> str:
 def servers(args: Namespace, hosts: list[Host]) -> str:
     """Time until --count virtual servers with five real servers each answer the last host.
 
-    keepalived needs IPVS. net.ipv4.neigh.default.gc_thresh3 should exceed the real servers of all directors.
+    keepalived needs IPVS.
     """
 
     def serve(listener: socket.socket) -> None:
@@ -172,7 +172,9 @@ def servers(args: Namespace, hosts: list[Host]) -> str:
     ip("address add 10.70.0.254/16 dev br0\nroute add local 10.70.128.0/17 dev lo")
     ip(f"route add 10.71.0.{client.number} via 10.70.0.1")
     threading.Thread(target=serve, args=(socket.create_server(("", 80), backlog=4096),), daemon=True).start()
-    hosts[0].run("sysctl -q net.ipv4.ip_forward=1")
+    for host in directors:
+        # One neighbour for all real servers, because the hosts share the kernel's limit on them.
+        host.run("sysctl -q net.ipv4.ip_forward=1; ip route add 10.70.128.0/17 via 10.70.0.254")
     text = ""
     for n in range(args.count):
         text += f"virtual_server {address(0)} {1000 + n} {{\ndelay_loop 6\nlb_algo rr\nlb_kind NAT\nprotocol TCP\n"
