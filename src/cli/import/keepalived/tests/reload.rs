@@ -311,7 +311,7 @@ fn combined_resources_keep_their_ids() {
         ids.sort();
         assert_eq!(ids, ["A-addresses-1", "director-1"]);
     }
-    assert_eq!(show(&document).matches("-sees-").count(), 2);
+    assert_eq!(show(&document).matches("real_server").count(), 2);
     let split = large("B", 7..8) + &large("C", 8..9);
     assert!(
         combine(&mut document, &split)

@@ -44,8 +44,8 @@ pub(super) fn write(
                 it.name.as_str(),
                 format!("a virtual server of {id}"),
             );
-            write_constraints(it, (&id, &clone), placed, subjects, builder)?;
         }
+        write_constraints(&members, (&id, &clone), placed, subjects, builder)?;
         clones.push(clone);
     }
     for mut it in servers {
@@ -57,7 +57,13 @@ pub(super) fn write(
             &it.params,
             builder,
         )?;
-        write_constraints(&it, (&it.name, &clone), placed, subjects, builder)?;
+        write_constraints(
+            std::slice::from_ref(&it),
+            (&it.name, &clone),
+            placed,
+            subjects,
+            builder,
+        )?;
         clones.push(clone);
     }
     Ok(clones)
@@ -136,6 +142,16 @@ struct Server<'m> {
 }
 
 impl<'m> Server<'m> {
+    /// A firewall mark does not identify an address, so it may belong to any failover unit.
+    fn belongs_to(&self, unit: &FailoverUnit<'_>) -> bool {
+        let addresses = BTreeSet::from_iter(self.per_host.iter().flat_map(|it| &it.1.addresses));
+        addresses.is_empty()
+            || unit
+                .instances()
+                .flat_map(|it| &it.1.addresses)
+                .any(|it| addresses.contains(&it.ip))
+    }
+
     /// Returns each host's entry for a director, if that can express it.
     fn entries(&self) -> impl Iterator<Item = Option<String>> {
         self.params.iter().map(|(_, params)| {
@@ -210,33 +226,16 @@ fn write_clone(
 }
 
 fn write_constraints(
-    Server { name, per_host, .. }: &Server<'_>,
+    servers: &[Server<'_>],
     (id, clone): (&str, &str),
     placed: &[(&FailoverUnit<'_>, String)],
     subjects: &mut MailSubjects,
     builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
-    let (_, first) = per_host[0];
-    let at = &first.at;
-    subjects.add_virtual_server(name, first);
-    let addresses: BTreeSet<_> = per_host
-        .iter()
-        .flat_map(|(_, server)| &server.addresses)
-        .collect();
-    let mut has_address = false;
     for (unit, vip) in placed {
-        let mut instances = unit.instances();
-        // A firewall mark does not identify an address, so it may belong to any failover unit.
-        let is_related = addresses.is_empty()
-            || instances.any(|(_, it)| {
-                it.addresses
-                    .iter()
-                    .any(|address| addresses.contains(&address.ip))
-            });
-        if !is_related {
+        let Some(first) = servers.iter().find(|it| it.belongs_to(unit)) else {
             continue;
-        }
-        has_address = true;
+        };
         // The IPVS table is set up before the address starts, but later health check failures do
         // not stop the address.
         //
@@ -246,24 +245,26 @@ fn write_constraints(
         //
         // The colocation score is finite, so that the address stays up when this virtual server
         // stops. Other services may be using the address.
-        if !builder.is_taken(&format!("{id}-before-{vip}")) {
-            builder.add_statement(
-                at,
-                &format!("order {id}-before-{vip} Optional: {clone} {vip}"),
-            )?;
-            builder.add_statement(
-                at,
-                &format!("colocation {vip}-beside-{id} 1000: {vip} {clone}"),
-            )?;
+        //
+        // A director has no location rule: one of its virtual servers must not move the others.
+        let rule = (first.name == id)
+            .then(|| format!("location {vip}-sees-{id} {vip} rule 1000: lb-{id} eq 1"));
+        let lines = [
+            format!("order {id}-before-{vip} Optional: {clone} {vip}"),
+            format!("colocation {vip}-beside-{id} 1000: {vip} {clone}"),
+        ];
+        for line in lines.into_iter().chain(rule) {
+            builder.add_statement(&first.per_host[0].1.at, &line)?;
         }
-        builder.add_statement(
-            at,
-            &format!("location {vip}-sees-{name} {vip} rule 1000: lb-{name} eq 1"),
-        )?;
     }
-    if !has_address {
+    for server in servers {
+        let (_, first) = server.per_host[0];
+        subjects.add_virtual_server(&server.name, first);
+        if placed.iter().any(|it| server.belongs_to(it.0)) {
+            continue;
+        }
         builder.note_no_equivalent(
-            at,
+            &first.at,
             first.name.as_str(),
             "no vrrp_instance has this virtual server's address; if another resource provides it, \
              colocate the two: crm configure colocation ID inf: ADDRESS CLONE",
