@@ -88,6 +88,24 @@ fn addresses_and_routes() {
         "host1",
         "grep 10.78.1 /run/routes && ! grep 'Deleted 10.78' /run/routes",
     );
+    let list = Vec::from_iter((129..160).map(|n| format!("10.77.0.{n}/24"))).join(",");
+    for list in [format!("{list},10.77.0.1600,10.9.9.9 nic=absent"), list] {
+        cluster
+            .crm(
+                "host1",
+                &[
+                    "-F",
+                    "-w",
+                    "resource",
+                    "param",
+                    "list-addresses-1",
+                    "set",
+                    "addresses",
+                    &list,
+                ],
+            )
+            .unwrap();
+    }
     shell(&lab, "host1", "ip address flush to 10.77.0.130");
     await_lines(&cluster, "host1", ADDRESSES, 31);
     assert_eq!(
@@ -138,7 +156,14 @@ fn virtual_servers() {
     };
     import(&cluster, 100..101, "", &servers(80..92));
     shows("12 of 12 virtual servers");
-    import(&cluster, 100..101, "", &servers(82..93));
+    import(&cluster, 100..111, "", &servers(81..91));
+    await_lines(&cluster, "host1", TABLES, 10);
+    // A refresh erases the history that would cause a reload.
+    crm("--wait configure property maintenance-mode=true");
+    import(&cluster, 100..112, "", &servers(82..93));
+    crm("--wait resource refresh");
+    crm("--force configure property maintenance-mode=false");
+    await_lines(&cluster, "host1", "ip -o address show to 10.77.0.111", 1);
     await_lines(&cluster, "host1", TABLES, 11);
     assert!(crm("status --json").contains("\"name\": \"vs-"));
 

@@ -51,7 +51,7 @@ impl Task {
     fn read(path: &Path, now: Mono) -> Option<Vec<Self>> {
         let record = Rc::<DutyRecord>::new(serde_json::from_slice(&fs::read(path).ok()?).ok()?);
         let all = match path.file_name()?.to_str()?.starts_with("list-") {
-            true => list::parse(&record.env).ok()?,
+            true => list::parse_valid(&record.env).ok()?,
             false => vec![param::parse_params(&record.env, false).ok()?],
         };
         let needed = all

@@ -108,14 +108,36 @@ pub(super) fn parse_each(
     })
 }
 
-/// Parses a list that can be started.
+/// Returns the valid entries, because one mistake must not cost all addresses. Fails if there are none.
+pub(super) fn parse_valid(env: &Env) -> Result<Vec<VipParams>, OcfError> {
+    let mut seen = BTreeSet::new();
+    let valid = Vec::from_iter(
+        parse_each(env, false)
+            .flatten()
+            .filter(|it| seen.insert(identity(it))),
+    );
+    if valid.is_empty() {
+        parse(env)
+    } else {
+        Ok(valid)
+    }
+}
+
+fn identity(VipParams { address, .. }: &VipParams) -> (IpAddr, Option<String>) {
+    (
+        address.ip,
+        address.nic.clone().filter(|_| address.is_link_local()),
+    )
+}
+
+/// Parses a list without a mistake.
 pub(super) fn parse(env: &Env) -> Result<Vec<VipParams>, OcfError> {
     let all = parse_each(env, false).collect::<Result<Vec<_>, _>>()?;
     let mut seen = BTreeSet::new();
     match all
         .iter()
+        .find(|it| !seen.insert(identity(it)))
         .map(|it| &it.address)
-        .find(|it| !seen.insert((it.ip, it.is_link_local().then_some(&it.nic))))
     {
         Some(it) => Err(OcfError::config(format!(
             "parameter addresses: {} is listed twice; remove one",
@@ -188,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_prevents_a_start_but_not_a_stop() {
+    fn a_mistake_fails_validation_but_not_a_stop() {
         for list in [
             "10.0.0.1 10.0.0.2",
             "10.0.0.1 ip=10.0.0.2",

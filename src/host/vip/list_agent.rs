@@ -3,6 +3,7 @@
 //! ```text
 //!   HA_RSCTMP/systole-IPaddr2/
 //!     list-ID.started   exists from a start to the beginning of a stop
+//!     list-ID.probed    the cluster takes the parameters of a probe as applied; the next monitor does that
 //!     list-ID.json      the parameters whose addresses may be configured, the current ones last
 //! ```
 
@@ -13,12 +14,12 @@ use std::path::PathBuf;
 use futures_util::future::{join_all, try_join_all};
 
 use super::duties::{self, Duty, HelperScope};
-use super::param::VipParams;
+use super::param::{AddressConfig, VipParams};
 use super::plan::{self, Health};
 use super::session::NetworkSession;
 use super::{agent, list, state_files};
 use crate::net::{NetworkChange, NetworkSnapshot, gate, link};
-use crate::ocf::{Env, OcfError, is_probe};
+use crate::ocf::{Env, OcfError, is_probe, warn};
 use crate::terms::OcfExit;
 
 struct Resource<'a> {
@@ -63,7 +64,12 @@ pub(super) async fn perform(
         "start" => resource.start().await,
         "stop" => resource.stop().await,
         "reload" | "reload-agent" => resource.reload().await,
-        "validate-all" => resource.validate(&list::parse(env)?).await.map(drop),
+        "validate-all" => {
+            let all = list::parse(env)?;
+            let snapshot = resource.snapshot(&all).await?;
+            all.iter()
+                .try_for_each(|it| plan::start(&it.address, &snapshot).map(drop))
+        }
         _ => resource.monitor().await,
     }
     .map(|()| OcfExit::OK)
@@ -88,8 +94,8 @@ impl Resource<'_> {
         self.file("started").exists()
     }
 
-    /// Returns the kernel's state, if every address has a place in it.
-    async fn validate(&self, all: &[VipParams]) -> Result<NetworkSnapshot, OcfError> {
+    /// Returns the kernel's state, with the routes that these addresses need.
+    async fn snapshot(&self, all: &[VipParams]) -> Result<NetworkSnapshot, OcfError> {
         let mut snapshot = (*self.session.snapshot(None).await?).clone();
         let unplaced = all
             .iter()
@@ -103,28 +109,26 @@ impl Resource<'_> {
                 .routes
                 .extend_from_slice(&self.session.snapshot(Some(first.ip)).await?.routes);
         }
-        all.iter()
-            .try_for_each(|it| plan::start(&it.address, &snapshot).map(drop))?;
+
         Ok(snapshot)
     }
 
     async fn start(&self) -> Result<(), OcfError> {
-        let all = list::parse(self.env)?;
+        let all = list::parse_valid(self.env)?;
         self.write("started", &[])?;
         self.configure(self.env, &all).await
     }
 
     async fn reload(&self) -> Result<(), OcfError> {
         let running = self.recorded.last().filter(|_| self.is_started());
-        let running = running.ok_or_else(|| {
-            OcfError::new(OcfExit::NOT_RUNNING, "the addresses have not been started")
-        })?;
+        let running =
+            running.ok_or_else(|| OcfError::error("the addresses have not been started"))?;
         // The daemon decides on the lease at a start.
         let mut env = self.env.clone();
         for name in ["OCF_RESKEY_lease", "OCF_RESKEY_CRM_meta_lease_file"] {
             env.extend(running.get(name).map(|it| (name.to_owned(), it.clone())));
         }
-        self.configure(&env, &list::parse(&env)?).await
+        self.configure(&env, &list::parse_valid(&env)?).await
     }
 
     /// Applies the difference between the kernel's addresses and `all`, which `env` lists.
@@ -179,10 +183,20 @@ impl Resource<'_> {
         &self,
         all: &'p [VipParams],
     ) -> Result<Vec<(&'p VipParams, plan::AddressPlacement)>, OcfError> {
-        let snapshot = self.validate(all).await?;
+        let snapshot = self.snapshot(all).await?;
         let (mut links, mut tentative) = (BTreeSet::new(), Vec::new());
         for it in all {
-            let (placement, steps) = plan::start(&it.address, &snapshot)?;
+            let (placement, steps) = match plan::start(&it.address, &snapshot) {
+                Ok(plan) => plan,
+                // Another node may have the interface.
+                Err(error) if self.recorded.is_empty() && error.exit != OcfExit::INVALID_PARAM => {
+                    return Err(error);
+                }
+                Err(error) => {
+                    warn(&error.reason);
+                    continue;
+                }
+            };
             let (link, ip) = (snapshot.link(placement.link), it.address.ip);
             if links.insert((link.index, it.address.check_link)) {
                 link::promotes_secondaries(link);
@@ -237,6 +251,22 @@ impl Resource<'_> {
 
     async fn monitor(&self) -> Result<(), OcfError> {
         let env = self.recorded.last().unwrap_or(self.env);
+        let is_outdated = || {
+            let configured = |env| {
+                list::parse_each(env, true)
+                    .flatten()
+                    .map(|it| AddressConfig {
+                        lease: false,
+                        ..it.address
+                    })
+            };
+            self.is_started() && !configured(env).eq(configured(self.env))
+        };
+        if is_probe(self.env) {
+            let _ = is_outdated().then(|| self.write("probed", &[]));
+        } else if fs::remove_file(self.file("probed")).is_ok() && is_outdated() {
+            return self.reload().await;
+        }
         let all = distinct([env], &[]);
         let mut missing = Vec::from_iter(&all);
         // A dump may miss an entry while another process removes addresses.
@@ -250,7 +280,9 @@ impl Resource<'_> {
                 }
             }
             if missing.is_empty() && !all.is_empty() {
-                return Ok(());
+                return list::parse(env)
+                    .map(drop)
+                    .map_err(|it| OcfError::new(OcfExit::DEGRADED, it.reason));
             }
         }
         if missing.len() == all.len() {
@@ -271,14 +303,13 @@ impl Resource<'_> {
             return Err(OcfError::error(lost));
         }
         // A restart would interrupt the others. A probe changes nothing.
-        if is_probe(self.env) {
-            return Err(OcfError::new(OcfExit::DEGRADED, lost));
+        let (valid, snapshot) = (list::parse_valid(env)?, self.snapshot(&all).await?);
+        let can_be_added =
+            |it: &VipParams| plan::start(&it.address, &snapshot).is_ok_and(|it| !it.1.is_empty());
+        if !is_probe(self.env) && valid.iter().any(can_be_added) {
+            self.configure(env, &valid).await?;
         }
-        self.configure(env, &all).await?;
-        Err(OcfError::new(
-            OcfExit::DEGRADED,
-            format!("{lost}; restored"),
-        ))
+        Err(OcfError::new(OcfExit::DEGRADED, lost))
     }
 }
 

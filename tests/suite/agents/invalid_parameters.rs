@@ -24,7 +24,7 @@ const MISTAKES: &[(&str, Params<'_>)] = &[
         &[("ip", "192.0.2.7"), ("network_namespace", "a/b")],
     ),
     ("Addresses", &[]),
-    ("Addresses", &[("addresses", "192.0.2.7, 192.0.2.300")]),
+    ("Addresses", &[("addresses", "192.0.2.300")]),
     (
         "Addresses",
         &[("addresses", "192.0.2.7, 192.0.2.8 nic=absent")],

@@ -158,7 +158,14 @@ impl Director {
                 // The monitor reports it.
                 Err(_) => Ok(OcfExit::OK),
             },
-            _ if ocf::is_probe(env) => Ok(OcfExit::OK),
+            // After a probe, the cluster takes these parameters as applied. The next monitor does that.
+            (_, Some(mut record)) if ocf::is_probe(env) => {
+                if let Ok((wanted, _)) = parse(env) {
+                    record.want(wanted);
+                    let _ = self.save(&record);
+                }
+                Ok(OcfExit::OK)
+            }
             (_, Some(mut record)) => {
                 let mistake = parse(env).map_or_else(
                     |it| {
