@@ -155,8 +155,11 @@ fn print_output(text: &str) -> Result<OcfExit, OcfError> {
 
 /// Whether the monitor action is a probe.
 pub fn is_probe(env: &Env) -> bool {
-    env.get("OCF_RESKEY_CRM_meta_interval")
-        .is_some_and(|interval| interval == "0")
+    // The cluster omits an interval of 0.
+    env.get("OCF_RESKEY_CRM_meta_interval").map_or_else(
+        || env.contains_key("OCF_RESKEY_CRM_meta_on_node"),
+        |interval| interval == "0",
+    )
 }
 
 /// Parses a boolean parameter. Returns `None` if it is unset.
