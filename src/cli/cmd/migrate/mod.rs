@@ -2,6 +2,10 @@
 //!
 //! Both run side by side in maintenance mode until the new one has probed every resource and would
 //! change nothing. The two directions have the same steps, because both have the same tools.
+//!
+//! Inputs: `corosync.conf`, both CIBs, and the journal.
+//! Outputs: the plan, its progress and an exit status.
+//! Side effects: runs tools and `systemctl` on all nodes; writes the journal.
 
 pub(super) mod by_hand;
 mod check;

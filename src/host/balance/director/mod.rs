@@ -1,4 +1,8 @@
 //! `ocf:systole:Director`: many virtual servers as one resource. This file has its parameters.
+//!
+//! Inputs: an OCF action and lists of virtual servers.
+//! Outputs: an OCF exit status, and a node attribute for problems.
+//! Side effects: a state file, and requests to the balancer process.
 
 mod agent;
 
