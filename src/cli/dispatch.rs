@@ -1,6 +1,8 @@
 //! Dispatch table for shell commands and tools. The commands and tools do not know about each
 //! other.
 
+mod cibsecret;
+
 use std::path::Path;
 
 use crate::{terms::CrmExit, xml};
@@ -154,7 +156,7 @@ pub(crate) type ToolFn = fn(&mut Tool, &[String]) -> Result<(), Failure>;
 pub(crate) const TOOLS: &[(&str, ToolFn)] = &[
     ("attrd_updater", tools::attrd_updater::run),
     ("cibadmin", tools::cibadmin::run),
-    ("cibsecret", tools::cibsecret::run),
+    ("cibsecret", cibsecret::run),
     ("corosync-cfgtool", tools::corosync::cfgtool::run),
     ("corosync-cmapctl", tools::corosync::cmapctl::run),
     ("corosync-quorumtool", tools::corosync::quorumtool::run),

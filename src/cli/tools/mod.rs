@@ -6,7 +6,6 @@
 pub mod attrd_updater;
 pub mod attribute;
 pub mod cibadmin;
-pub(crate) mod cibsecret;
 pub mod codes;
 #[doc(hidden)]
 pub(crate) mod corosync;
