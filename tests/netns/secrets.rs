@@ -29,8 +29,9 @@ fn secret_reaches_all_hosts_including_one_that_was_down() {
         assert!(shown.unwrap().contains("lrm://"));
         assert_eq!(
             cluster
-                .systole("host2", &["cibsecret", "get", "p", "passwd"])
+                .run("host2", &["systole", "cibsecret", "get", "p", "passwd"])
                 .unwrap()
+                .out
                 .trim(),
             "s3cret"
         );
