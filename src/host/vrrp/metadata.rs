@@ -420,6 +420,7 @@ mod tests {
                 "fault",
                 "vmac_name",
                 "pair_file",
+                "pair_digest",
             ]
             .contains(name)
             {
