@@ -116,6 +116,8 @@ struct InterfaceState {
     /// All virtual addresses with their interface indexes.
     addresses: Vec<(u32, VirtualAddress)>,
     links: Vec<LinkInfo>,
+    /// Why the kernel rejected some of the addresses at the last renewal.
+    rejections: Vec<String>,
 }
 
 impl<O: SpeakerOwner> Speaker<O> {

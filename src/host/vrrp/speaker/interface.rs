@@ -114,6 +114,7 @@ impl<O: SpeakerOwner> Speaker<O> {
             probes,
             addresses,
             links: snapshot.links.clone(),
+            rejections: Vec::new(),
             link: link.clone(),
             macvlan: macvlan.map(|it| it.index),
         });
@@ -138,13 +139,24 @@ impl<O: SpeakerOwner> Speaker<O> {
         self.renew_us = Some(boot_us() + u64::from(lifetime_s) * 250_000);
         let interface = self
             .interface
-            .as_ref()
+            .as_mut()
             .ok_or("the interface no longer exists")?;
+        let mut rejections = Vec::new();
         for (link, address) in &interface.addresses {
-            self.address_manager
-                .add_or_renew(*link, address, lifetime_s)
-                .await?;
+            rejections.extend(
+                self.address_manager
+                    .add_or_renew(*link, address, lifetime_s)
+                    .await
+                    .err(),
+            );
         }
+        // The other addresses stay, as with keepalived: the peer may be no better off.
+        match rejections.first() {
+            Some(why) if rejections.len() == interface.addresses.len() => return Err(why.clone()),
+            Some(why) if rejections != interface.rejections => self.owner.log(why),
+            _ => {}
+        }
+        interface.rejections = rejections;
         Ok(())
     }
 
