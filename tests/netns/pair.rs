@@ -422,6 +422,10 @@ fn reloads_in_place() {
     let edit = |script: &str| format!("sed -i '{script}' FILE; systole keepalived --reload");
     pair.await_status("host1", "peer host2 is backup");
     pair.expect_no_effect("edits", || {
+        pair.fails("host1", &edit("s/eth0/eht0/"), 1, "no such interface");
+        pair.succeeds("host1", "cp FILE /run/saved; sed -i s/eht0/eth0/ /run/saved; sysctl -e net.ipv6.conf.eth0.disable_ipv6=1");
+        pair.succeeds("host1", &edit("s/eht0/eth0/; s/version 3/&\\nvirtual_ipaddress_excluded {\\nfd00::1\\n}/"));
+        pair.succeeds("host1", "sleep 1; cp /run/saved FILE; systole keepalived --reload");
         pair.fails("host1", &edit("s/0.100/0.1000/"), 1, "keepalived.conf:20:");
         pair.fails("host1", "systole keepalived -t", 5, "0.1000");
         pair.fails("host1", "systole pair", UNSAFE, "0.1000");

@@ -284,6 +284,26 @@ impl ImportResult {
         self.locations.get(id)
     }
 
+    /// Notes the interfaces of a pair that this host lacks as mistakes, unless they may appear later.
+    pub(crate) fn with_missing_interfaces(mut self) -> Self {
+        if self
+            .notes
+            .iter()
+            .any(|it| it.what.starts_with("dynamic_interfaces"))
+        {
+            return self;
+        }
+        for (id, name) in self.pair.missing_interfaces() {
+            let why = "this host has no such interface; if it appears later, set dynamic_interfaces in global_defs";
+            self.notes.extend(self.locations.get(id).map(|at| Note {
+                at: at.clone(),
+                what: format!("interface {name}"),
+                verdict: ConversionResult::Mistake(why.into()),
+            }));
+        }
+        self
+    }
+
     /// Whether any resource was generated from keepalived files.
     pub(crate) fn has_keepalived_resources(&self) -> bool {
         !self.generated.is_empty()

@@ -188,6 +188,45 @@ impl Config {
         crate::xml::digest::bytes(format!("{instances:?}{:?}", self.servers.keys()).as_bytes())
     }
 
+    /// Returns each interface that this host lacks, after the resource id of an instance that needs it.
+    #[doc(hidden)]
+    pub fn missing_interfaces(&self) -> BTreeSet<(&str, &str)> {
+        let mut needed = BTreeSet::new();
+        for it in self.instances.values().filter(|_| self.namespace.is_none()) {
+            let addresses = ["addresses", "excluded"]
+                .into_iter()
+                .flat_map(|name| it.param(name).split(','));
+            let devices = addresses
+                .filter_map(|it| it.split_whitespace().skip_while(|it| *it != "dev").nth(1));
+            let tracked = it
+                .tracks
+                .iter()
+                .filter_map(|it| match self.checks.get(&it.check)? {
+                    Check::Link(name) => Some(name.as_str()),
+                    _ => None,
+                });
+            needed.extend(
+                devices
+                    .chain(tracked)
+                    .chain([it.param("interface")])
+                    .map(|name| (&*it.id, name)),
+            );
+        }
+        // The process creates the interfaces of virtual MACs.
+        let is_own = |name: &str| {
+            name.starts_with("vrrp")
+                || self
+                    .instances
+                    .values()
+                    .flat_map(|it| &it.params)
+                    .any(|it| it.0.starts_with("vmac") && it.1 == name)
+        };
+        needed.retain(|(_, name)| {
+            !name.is_empty() && !is_own(name) && nix::net::if_::if_nametoindex(*name).is_err()
+        });
+        needed
+    }
+
     /// Checks the parameters without looking at the host.
     ///
     /// # Errors

@@ -97,7 +97,11 @@ fn read_with(
                         .unwrap_or(&mut source.text),
                     &error,
                 ) => {}
-            result => return result.map_err(import_failure),
+            result => {
+                return result
+                    .map(ImportResult::with_missing_interfaces)
+                    .map_err(import_failure);
+            }
         }
     }
 }
