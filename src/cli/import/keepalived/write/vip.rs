@@ -296,6 +296,8 @@ pub(super) fn routes_resource_body<'m>(
                 param_for("routes")
                     .into_iter()
                     .chain(param_for("rules"))
+                    // As with keepalived, a rejected entry must not cost the instance its addresses.
+                    .chain([("best_effort", "true".to_owned())])
                     .collect(),
             )
         })
