@@ -78,7 +78,7 @@ fn addresses_and_routes() {
     import(
         &cluster,
         129..160,
-        &routes("10.78.1.0/24 via 10.77.0.9"),
+        &routes("10.78.2.0/24 via 10.1.1.1\n10.78.1.0/24 via 10.77.0.9"),
         "",
     );
     await_lines(&cluster, "host1", ADDRESSES, 31);
@@ -88,6 +88,14 @@ fn addresses_and_routes() {
         "host1",
         "grep 10.78.1 /run/routes && ! grep 'Deleted 10.78' /run/routes",
     );
+    for typo in ["s/0.130/0.13O/", "s/eth0/eht0/"] {
+        let line = format!(
+            "cd /run; sed {typo} {}/k.conf > k.conf; systole crm import --apply host1=k.conf host2=k.conf",
+            lab.dir().display()
+        );
+        let output = cluster.run("host1", &["sh", "-c", &line]).unwrap();
+        assert_eq!(output.code, 107, "{typo}: {}", output.err);
+    }
     let list = Vec::from_iter((129..160).map(|n| format!("10.77.0.{n}/24"))).join(",");
     for list in [format!("{list},10.77.0.1600,10.9.9.9 nic=absent"), list] {
         cluster

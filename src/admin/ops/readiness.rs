@@ -6,7 +6,7 @@ use crate::access::{Access, send_request};
 
 /// Sends the request to every online node. The result is empty for a file, for a daemon of an earlier
 /// release, and for a user who may not have agents run.
-pub(crate) fn request(access: &mut dyn Access, request: ReadinessRequest) -> ReadinessResponse {
+pub fn request(access: &mut dyn Access, request: ReadinessRequest) -> ReadinessResponse {
     match access.live() && !access.is_read_only() {
         true => send_request(access, request).unwrap_or_default(),
         false => Vec::new(),

@@ -162,6 +162,7 @@ fn apply(
         shell.print_line(&as_comments(&imported))?;
     }
     let session = shell.session()?;
+    let before = session.document.clone();
     let superseded = imported
         .apply_to(&mut session.document)
         .map_err(import_failure)?;
@@ -173,6 +174,14 @@ fn apply(
         shell.note(
             "This import ends pair mode, because the cluster now survives the loss of a node.",
         );
+    }
+    if has_addresses
+        && !shell.force
+        && !import_args.how.dry_run
+        && let Err(failure) = super::import_typos::check(shell, &imported)
+    {
+        shell.session()?.document = before;
+        return Err(failure);
     }
     if has_addresses && membership == Membership::WithoutMajority {
         shell.warn(

@@ -20,6 +20,7 @@ pub mod explain;
 pub mod history;
 pub mod history_inspect;
 pub mod import;
+mod import_typos;
 pub(crate) mod maintenance;
 #[doc(hidden)]
 pub mod migrate;

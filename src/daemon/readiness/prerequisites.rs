@@ -157,6 +157,13 @@ fn check_address(
         let missing = nic.filter(|it| nix::net::if_::if_nametoindex(*it).is_err());
         return missing.map(|nic| format!("there is no interface {nic}"));
     };
+    let switch = format!(
+        "/proc/sys/net/ipv6/conf/{}/disable_ipv6",
+        first.interface_name
+    );
+    if ip.is_ipv6() && !std::fs::read(switch).is_ok_and(|it| it.starts_with(b"0")) {
+        return Some(format!("IPv6 is disabled on {}", first.interface_name));
+    }
     let has_no_carrier = |it: &InterfaceAddress| {
         it.flags & (InterfaceFlags::IFF_UP | InterfaceFlags::IFF_LOWER_UP) == InterfaceFlags::IFF_UP
     };
