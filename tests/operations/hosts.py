@@ -13,6 +13,10 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 SHARED = Path("/mnt")
 NAMES = ["host1", "host2", "host3"]
+SSH = """printf '192.0.2.1%s host%s\\n' 1 1 2 2 3 3 >/etc/hosts; echo 127.0.0.1 localhost >>/etc/hosts
+[ -e /mnt/key ] || ssh-keygen -q -t ed25519 -N '' -f /mnt/key
+rm -rf /root/.ssh; install -Dm600 /mnt/key /root/.ssh/id_ed25519; cp /mnt/key.pub /root/.ssh/authorized_keys
+echo StrictHostKeyChecking accept-new >/root/.ssh/config; systemctl -q enable --now ssh"""
 BMC = """name "host{n}"
 set_working_mc 0x20
 startlan 1

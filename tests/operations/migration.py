@@ -1,27 +1,15 @@
 """migration.py DEBS [CASE...]: migrates clusters of Debian's Pacemaker, cuts a node's power, and migrates back. Needs root."""
 
-import contextlib
-import socket
-import subprocess
 import sys
 import threading
 import time
 from pathlib import Path
 
-from hosts import NAMES, SHARED, Host, enter, need, sh, take_lines
+from hosts import NAMES, SHARED, SSH, Host, enter, need, sh, take_lines
 
 VIP = "192.0.2.100"
-MIGRATE = "systole migrate --yes --rsh /mnt/rsh"
-# Stands in for ssh: this process runs the command in the host's namespaces.
-RSH = """#!/usr/bin/python3 -S
-import socket, sys
-peer = socket.socket(socket.AF_UNIX)
-peer.connect("/mnt/rsh.socket")
-socket.send_fds(peer, [" ".join(sys.argv[1:]).encode()], [0, 1, 2])
-sys.exit(int(peer.recv(9)))
-"""
+MIGRATE = "systole migrate --yes"
 PREPARATION = """set -e; rm /etc/corosync/corosync.conf
-printf '192.0.2.1%s host%s\\n' 1 1 2 2 3 3 >>/etc/hosts
 install -d -o hacluster -g haclient /var/lib/pacemaker/{,cib,pengine,cores,blackbox}
 printf '[Service]\\nExecStartPre=sh -c "echo %%H >>/mnt/starts"\\nExecStart=sleep infinity\\n' >/etc/systemd/system/app.service
 cp /mnt/corosync.conf /etc/corosync; systemctl daemon-reload"""
@@ -38,24 +26,7 @@ primitive app systemd:app op monitor interval=10s
 hosts = {}
 
 
-def serve_rsh():
-    def serve(peer):
-        words, streams, *_ = socket.recv_fds(peer, 4096, 3)
-        name, command = words.decode().split(" ", 1)
-        with peer, open(streams[0]) as stdin, open(streams[1], "w") as out, open(streams[2], "w") as errors:
-            line = f"nsenter -t {hosts[name].pid} -m -n -u -i -p -C {command}"
-            code = subprocess.call(line.split(), stdin=stdin, stdout=out, stderr=errors)
-            with contextlib.suppress(BrokenPipeError):
-                peer.send(b"%d" % code)
-
-    (SHARED / "rsh").write_text(RSH)
-    (SHARED / "rsh").chmod(0o755)
-    listener = socket.create_server("/mnt/rsh.socket", family=socket.AF_UNIX)
-    while True:
-        threading.Thread(target=serve, args=[listener.accept()[0]], daemon=True).start()
-
-
-def pacemaker(count, quorum, configuration, totem=""):
+def pacemaker(count, quorum, configuration, totem="", preparation=""):
     """Starts a fenced Pacemaker cluster on the first hosts, and returns them."""
     nodes = "".join(f"node {{\nname: host{n}\nnodeid: {9 - n}\nring0_addr: 192.0.2.1{n}\n}}\n" for n in range(1, count + 1))
     (SHARED / "corosync.conf").write_text(
@@ -65,7 +36,7 @@ def pacemaker(count, quorum, configuration, totem=""):
     has_device = "device" in quorum
     for name in NAMES[: count + has_device]:
         hosts[name] = Host(name)
-        hosts[name].run("\n".join([PREPARATION, *(SECRET.format(f"fence-{it}") for it in NAMES)]))
+        hosts[name].run("\n".join([PREPARATION, SSH, preparation, *(SECRET.format(f"fence-{it}") for it in NAMES)]))
     if has_device:
         hosts["host3"].run("mkdir /run/corosync-qnetd; systemd-run corosync-qnetd -f -s off")
     members = list(hosts.values())[:count]
@@ -175,6 +146,21 @@ def witness():
     there_and_back(2, forth, back=["crm status | grep 'host3 (witness)'"])
 
 
+def shared_disk():
+    """A pair with SBD. Its watchdog is a file, which sbd cannot use and therefore leaves out."""
+    disk = sh("truncate -s 4M /mnt/disk; losetup -f --show /mnt/disk")[1].strip()
+    with open(disk):
+        sh(f"losetup -d {disk}; cp -a {disk} /mnt/sbd; sbd -d /mnt/sbd -1 10 -4 20 create")
+        preparation = """touch /var/watchdog; echo SYSTOLE_TEST_WATCHDOG_FILE=1 >/etc/default/systole
+            printf '%s\\n' SBD_DEVICE=/mnt/sbd SBD_WATCHDOG_DEV=/var/watchdog SBD_MOVE_TO_ROOT_CGROUP=no \\
+                'SBD_OPTS="-W -W -R"' SBD_WATCHDOG_TIMEOUT=10 >>/etc/default/sbd; systemctl -q enable sbd"""
+        text = "group all vip app\nprimitive pill stonith:external/sbd\n"
+        pacemaker(2, "two_node: 1", text, preparation=preparation)
+        is_read = "sbd -d /mnt/sbd message host2 test && until sbd -d /mnt/sbd list | grep 'host2.clear'; do sleep 1; done"
+        undisturbed("crm_resource --wait", interrupted("Hand"), MIGRATE, "! pidof sbd", is_read, "systole stonith_admin -l host2 | grep pill")
+        undisturbed(f"{MIGRATE} --undo", "pidof sbd", is_read, "cibadmin -Q | grep external/sbd")
+
+
 def by_hand():
     """The manual's separate steps, for a pair with secrets and a ticket."""
     first, second = pacemaker(2, "two_node: 1", "group all vip app\nrsc_ticket here site: all loss-policy=stop\n")
@@ -190,8 +176,7 @@ def by_hand():
 
 def main():
     enter(Path(sys.argv[1]).resolve(), ["systole"])
-    threading.Thread(target=serve_rsh, daemon=True).start()
-    for case in [it for it in (database, rules, witness, by_hand) if it.__name__ in sys.argv[2:] or not sys.argv[2:]]:
+    for case in [it for it in (database, rules, witness, shared_disk, by_hand) if it.__name__ in sys.argv[2:] or not sys.argv[2:]]:
         print(case.__name__)
         try:
             case()

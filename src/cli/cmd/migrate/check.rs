@@ -6,6 +6,7 @@ use systole_cluster::readiness::{FaultKind, recorded_faults};
 
 use super::hosts::{self, Hosts, Stack, quote};
 use super::journal::{Journal, Step};
+use super::sbd::{self, Sbd};
 use super::state;
 use crate::cib::Cib;
 use crate::failure::Failure;
@@ -61,12 +62,14 @@ pub(super) fn before_migration(rsh: &str, force: bool) -> Result<Journal, Failur
         cluster,
         local,
         enabled: BTreeMap::new(),
+        sbd: BTreeMap::new(),
         stays_in_maintenance: state::is_in_maintenance(&cib),
         snapshot: String::new(),
     };
-    problems.extend(unsupported(&cib, &journal.cluster));
+
     problems.extend(all_online(&cib, &journal).err().map(|it| it.message));
     problems.extend(inspect_hosts(&hosts, &cib, &mut journal));
+    problems.extend(unsupported(&cib, &journal));
     if problems.is_empty() && !force && !journal.stays_in_maintenance {
         problems.extend(
             no_disruption(&hosts, Stack::Systole, &cib)
@@ -180,25 +183,31 @@ pub(super) fn ready_to_fail_over() -> Result<(), Failure> {
     }
 }
 
-fn unsupported(cib: &Cib, cluster: &CorosyncCluster) -> Vec<String> {
+fn unsupported(cib: &Cib, journal: &Journal) -> Vec<String> {
+    let has_disks = journal.sbd.values().any(|it| !it.disks.is_empty());
     let resources = || {
         cib.section("resources")
             .into_iter()
             .flat_map(Element::descendants)
     };
     let is_device = |it: &Element| it.get("class") == Some("stonith");
-    let mut problems = Vec::from_iter(resources().filter_map(|it| {
-        let plugin = glue_plugins::replacement_for(it.get("type")?).filter(|_| is_device(it));
-        let plugin =
-            plugin.map(|it| format!("cluster-glue plugins are not supported; use instead: {it}"));
-        Some(format!(
-            "{}: {}",
-            it.id()?,
-            corosync::why_requires_corosync(it).or(plugin.as_deref())?
-        ))
-    }));
+    let mut problems = Vec::from_iter(
+        resources()
+            .filter(|it| !has_disks || it.get("type") != Some(sbd::PLUGIN))
+            .filter_map(|it| {
+                let plugin =
+                    glue_plugins::replacement_for(it.get("type")?).filter(|_| is_device(it));
+                let plugin = plugin
+                    .map(|it| format!("cluster-glue plugins are not supported; use instead: {it}"));
+                Some(format!(
+                    "{}: {}",
+                    it.id()?,
+                    corosync::why_requires_corosync(it).or(plugin.as_deref())?
+                ))
+            }),
+    );
     let can_fence = facts_of(cib).options.fencing_enabled && resources().any(is_device);
-    if cluster.is_two_node && !can_fence {
+    if journal.cluster.is_two_node && !can_fence {
         problems.push("two nodes without fencing cannot use two-node mode; add fence devices or a quorum device".to_owned());
     }
     problems
@@ -214,11 +223,7 @@ fn inspect_hosts(hosts: &Hosts, cib: &Cib, journal: &mut Journal) -> Vec<String>
         "[ ! -e /var/lib/systole/node.toml ]",
         "it is a Systole node already; continue that migration where it was begun",
     );
-    let mut node = has_pacemaker()
-        + &require(
-            "! systemctl is-active sbd",
-            "SBD is not carried over; see docs/pacemaker.md for the manual steps",
-        );
+    let mut node = has_pacemaker();
     node += "echo units: $(for it in corosync corosync-qdevice pacemaker; do ! systemctl -q is-enabled $it 2>/dev/null || echo $it; done)\n";
     for secret in state::secrets(cib) {
         let file = quote(&format!("{}/{secret}", Stack::Pacemaker.secrets()));
@@ -229,8 +234,10 @@ fn inspect_hosts(hosts: &Hosts, cib: &Cib, journal: &mut Journal) -> Vec<String>
     }
     let (mut problems, mut secrets) = (Vec::new(), BTreeSet::new());
     for (name, _) in &journal.cluster.nodes {
-        match hosts.run(name, &format!("{any_host}{node}")) {
-            Ok(output) => {
+        let output = hosts.run(name, &format!("{any_host}{node}"));
+        match output.and_then(|it| Ok((it, Sbd::read(hosts, name)?))) {
+            Ok((output, sbd)) => {
+                journal.sbd.extend(sbd.map(|it| (name.clone(), it)));
                 // A login script may have printed something first.
                 let own = output.rsplit_once("units:").map_or("", |it| it.1);
                 let (units, digests) = own.split_once('\n').unwrap_or((own, ""));

@@ -23,21 +23,24 @@ pub(super) enum Step {
     Transfer,
     Verify,
     Stop,
+    Watchdog,
     Resume,
 }
 
 impl Step {
     /// An empty Systole cluster is harmless, so it is formed while Pacemaker still manages the resources.
-    pub(super) const TO_SYSTOLE: [Self; 6] = [
+    pub(super) const TO_SYSTOLE: [Self; 7] = [
         Self::Start,
         Self::Pause,
         Self::Transfer,
         Self::Verify,
         Self::Stop,
+        Self::Watchdog,
         Self::Resume,
     ];
-    const TO_PACEMAKER: [Self; 6] = [
+    const TO_PACEMAKER: [Self; 7] = [
         Self::Pause,
+        Self::Watchdog,
         Self::Start,
         Self::Transfer,
         Self::Verify,
@@ -55,6 +58,7 @@ impl Step {
             }
             Self::Verify => format!("Check that {target:?} would leave every resource as it is"),
             Self::Stop => format!("Stop and disable {source:?}"),
+            Self::Watchdog => format!("Hand the watchdog and the shared disks to {target:?}"),
             Self::Resume => format!("Let {target:?} take over"),
         }
     }
@@ -70,6 +74,8 @@ pub(super) struct Journal {
     pub(super) local: String,
     /// By node: the units of Pacemaker and Corosync that started at boot.
     pub(super) enabled: BTreeMap<String, String>,
+    /// By node, if it runs `sbd`.
+    pub(super) sbd: BTreeMap<String, super::sbd::Sbd>,
     pub(super) stays_in_maintenance: bool,
     /// The CIB of the cluster manager that last managed the resources.
     pub(super) snapshot: String,
@@ -127,6 +133,8 @@ impl Journal {
     pub(super) fn resumed(mut self) -> Self {
         if matches!(self.remaining.first(), Some(Step::Transfer | Step::Verify)) {
             self.remaining = Step::TO_SYSTOLE[1..].into();
+            self.remaining
+                .retain(|it| *it != Step::Watchdog || self.target == Stack::Systole);
         }
         self
     }
@@ -136,9 +144,10 @@ impl Journal {
         self.remaining = match self.remaining.first() {
             Some(Step::Start) => vec![Step::Stop],
             Some(Step::Pause | Step::Transfer | Step::Verify) => vec![Step::Stop, Step::Resume],
-            Some(Step::Stop | Step::Resume) | None => Step::TO_PACEMAKER.into(),
+            Some(Step::Stop | Step::Watchdog | Step::Resume) | None => Step::TO_PACEMAKER.into(),
         };
         self.target = Stack::Pacemaker;
+        self.snapshot.clear();
         self
     }
 
@@ -163,6 +172,9 @@ impl Journal {
                     .iter()
                     .map(|it| format!("  witness {it}, in place of the quorum device")),
             );
+            lines.extend(self.sbd.iter().map(|(node, it)| {
+                format!("  SBD on {node}: {} {}", it.watchdog, it.disks.join(" "))
+            }));
             lines.extend(cluster.is_two_node.then(|| "  two-node mode".to_owned()));
             lines.extend(cluster.loss_timeout_ms.map(|it| {
                 format!(

@@ -11,6 +11,7 @@ pub(super) mod by_hand;
 mod check;
 mod hosts;
 mod journal;
+mod sbd;
 mod state;
 mod steps;
 
@@ -62,6 +63,9 @@ pub fn main(args: &MigrateArgs) -> ExitCode {
 fn run(shell: &mut Shell, args: &MigrateArgs) -> Result<(), Failure> {
     let _lock = journal::lock()?;
     let mut journal = prepare(args)?;
+    journal
+        .remaining
+        .retain(|it| *it != Step::Watchdog || !journal.sbd.is_empty());
     let target = journal.target;
     if journal.remaining.is_empty() {
         return shell.print_line(&format!("the migration to {target:?} is already complete"));

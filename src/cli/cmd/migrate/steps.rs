@@ -36,12 +36,21 @@ pub(super) fn run(
             Ok(())
         }
         (Step::Transfer, _) => transfer(hosts, journal),
-        (Step::Verify, Stack::Systole) if !force => {
+        (Step::Verify, Stack::Systole) if !force && journal.sbd.is_empty() => {
             verify(journal).and_then(|()| ready_to_fail_over())
         }
         (Step::Verify, _) => verify(journal),
         (Step::Stop, Stack::Systole) => stop_pacemaker(hosts, journal),
         (Step::Stop, Stack::Pacemaker) => stop_systole(hosts, journal),
+        (Step::Watchdog, Stack::Systole) if !force => {
+            hand_over_watchdog(hosts, journal)?;
+            let is_armed = require(
+                "systole crm_attribute -Gqn have-watchdog | grep -x true",
+                "a node has not armed its watchdog; see `systole crm doctor`",
+            );
+            retry(|| hosts.here(&is_armed)).and_then(|_| ready_to_fail_over())
+        }
+        (Step::Watchdog, _) => hand_over_watchdog(hosts, journal),
         (Step::Resume, _) => {
             let is_off = require(
                 &format!("! systemctl is-active {}", source.unit()),
@@ -49,7 +58,7 @@ pub(super) fn run(
             );
             on_all(hosts, journal.nodes(), &is_off)?;
             // A Pacemaker that never handed over only resumes its work.
-            if target == Stack::Systole && state::is_in_maintenance(&hosts.cib(target)?) {
+            if !journal.snapshot.is_empty() && state::is_in_maintenance(&hosts.cib(target)?) {
                 verify(journal)?;
             }
             set_maintenance(hosts, target, journal.stays_in_maintenance)
@@ -141,6 +150,25 @@ fn start_systole(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
     retry(|| all_online(&hosts.cib(Stack::Systole)?, journal))
 }
 
+/// Only one process can open a watchdog, and the guard opens it when it starts.
+fn hand_over_watchdog(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    for (node, sbd) in &journal.sbd {
+        let script = require_idle(Stack::Systole) + &sbd.settings_script(journal.target);
+        hosts.run(node, &format!("{script}systemctl restart systole"))?;
+        retry(|| hosts.run(node, "systole corosync-quorumtool"))?;
+        retry(|| all_online(&hosts.cib(Stack::Systole)?, journal))?;
+        retry(|| hosts.here(&Stack::Systole.tool(WAIT)))?;
+    }
+    if journal.target == Stack::Systole {
+        // A restart deletes the node's transient attributes.
+        let source = Cib::new(hosts::parse(&journal.snapshot)?);
+        hosts.here(
+            &(state::status_commands(&source, Stack::Systole) + &Stack::Systole.tool(WAIT)),
+        )?;
+    }
+    Ok(())
+}
+
 fn corosync_units(journal: &Journal) -> &'static str {
     if journal.cluster.witness.is_some() {
         "corosync corosync-qdevice"
@@ -150,6 +178,11 @@ fn corosync_units(journal: &Journal) -> &'static str {
 }
 
 fn start_pacemaker(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    on_all(
+        hosts,
+        journal.sbd.keys().map(String::as_str),
+        "systemctl -q enable sbd",
+    )?;
     for units in [corosync_units(journal), "pacemaker"] {
         on_all(hosts, journal.nodes(), &format!("systemctl start {units}"))?;
     }
@@ -175,11 +208,12 @@ fn transfer(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
         target.tool("cibadmin --upgrade --force"),
         target.tool("cibadmin --replace --scope configuration --xml-file $file"),
     );
+    let mut configuration = state::configuration(&source, &current, target)?;
+    if let Some(sbd) = journal.sbd.values().next() {
+        sbd.convert_devices(&mut configuration, target);
+    }
     // Agents read node attributes in their probes.
-    hosts.with_file(
-        &state::configuration(&source, &current, target)?,
-        &format!("{status}{upgrade}\n{replace}"),
-    )?;
+    hosts.with_file(&configuration, &format!("{status}{upgrade}\n{replace}"))?;
     if current
         .section("resources")
         .is_some_and(Element::has_children)
@@ -231,7 +265,13 @@ fn stop_pacemaker(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
         hosts,
         journal.nodes(),
         &format!("systemctl -q disable --now {}", corosync_units(journal)),
-    )
+    )?;
+    // It stops with Corosync.
+    let disable = require(
+        "[ $(systemctl show --value -p MainPID sbd) = 0 ]",
+        "sbd is still running",
+    ) + "systemctl -q disable sbd";
+    retry(|| on_all(hosts, journal.sbd.keys().map(String::as_str), &disable))
 }
 
 fn stop_systole(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
