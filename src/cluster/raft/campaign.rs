@@ -128,9 +128,23 @@ impl Inner {
     fn is_pre_vote_current(&self, began: Mono) -> bool {
         let superseded_at = self.connections.candidacy.state().superseded_at;
         superseded_at < Some(began)
+            && !self.has_missed_override()
             && self.leader_contact() < began
             && self.campaign_phase() == CampaignPhase::Over
             && !*self.stop.borrow()
+    }
+
+    /// Returns the voters that grant a pre-vote within this time.
+    pub(super) async fn collect_pre_votes(&self, time: Duration) -> BTreeSet<NodeId> {
+        let replies = self
+            .request_pre_votes()
+            .take_until(sleep(time))
+            .collect::<Vec<_>>();
+        tokio::join!(replies, sleep(time))
+            .0
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// Sends a pre-vote request to each other voter. Each future yields its voter if it grants.

@@ -25,6 +25,7 @@ use super::network::{
     ConnectionFactory, Message, Reply, check_contiguous, decode, encode, is_keepalive,
     repeat_until_answered, send_request,
 };
+use super::quorum_override::Override;
 use super::state::State;
 use super::store::{Contents, Identity, Store};
 use super::two_node_driver::TwoNode;
@@ -91,6 +92,7 @@ pub(super) struct Inner {
     pub(super) config: Config,
     pub(super) instances: InstanceSlot,
     pub(super) two_node: TwoNode,
+    pub(super) quorum_override: Mutex<Override>,
     /// The underlying transport. Unlike `transport`, it also works while two-node mode blocks Raft
     /// traffic.
     pub(super) ungated_transport: Arc<dyn Transport>,
@@ -186,6 +188,7 @@ impl Raft {
         let (batch, queue) = mpsc::channel(WRITE_QUEUE_CAPACITY);
         let inner = Arc::new(Inner {
             me,
+            quorum_override: Mutex::new(Override::load(&config.dir)),
             config,
             instances: InstanceSlot::new(core),
             two_node,
@@ -784,6 +787,9 @@ impl Inner {
                         "node {} cannot install the snapshot: {why}",
                         self.me
                     ));
+                }
+                if let Err(why) = self.save_superseded(&meta, raw) {
+                    return Reply::Refused(why);
                 }
                 let snapshot = openraft::storage::Snapshot {
                     meta,

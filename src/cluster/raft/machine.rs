@@ -149,6 +149,26 @@ impl Machine {
         Ok(())
     }
 
+    /// Returns the state after further entries, which `read` returns from an index on.
+    pub(super) fn preview(
+        &self,
+        read: impl Fn(u64) -> Vec<Entry>,
+    ) -> Result<(State, Dedup), String> {
+        let (mut state, mut dedup) = {
+            let shared = self.shared();
+            (shared.ahead.clone()).unwrap_or_else(|| (shared.state.clone(), shared.dedup.clone()))
+        };
+        loop {
+            let entries = read(state.index + 1);
+            if entries.is_empty() {
+                return Ok((state, dedup));
+            }
+            for entry in entries {
+                self.apply_entry(&mut state, &mut dedup, entry, false)?;
+            }
+        }
+    }
+
     /// Applies an entry's writes, and returns their responses.
     fn apply_entry(
         &self,

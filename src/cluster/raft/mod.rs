@@ -39,6 +39,7 @@ mod new_member;
 mod offline;
 mod ownership;
 mod progress_checks;
+mod quorum_override;
 mod records;
 mod replica;
 mod runtime;
@@ -71,6 +72,7 @@ pub use handle::{ChangeStream, Config, Raft};
 pub use history::{History, HistoryEntry};
 #[doc(hidden)]
 pub use ownership::EXECUTOR_CLIENTS;
+pub use quorum_override::{is_quorum_overridden, override_quorum, resume_quorum_override};
 pub use state::{State, voting_members};
 pub use store::{Identity, Store};
 pub use transitions::{propose_transition, remove_vote};

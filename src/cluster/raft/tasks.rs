@@ -160,7 +160,7 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
             let plan =
                 membership::plan_step(inner.me, &known_members, &inner.metrics(), is_responsive);
             if !known_members.is_empty()
-                && let Some(step) = plan
+                && let Some(step) = inner.restrict_during_override(plan)
             {
                 busy = true;
                 tracing::info!("changing the Raft membership: {step}");
@@ -218,7 +218,9 @@ impl Inner {
         ElectionInput {
             leading: metrics.state == ServerState::Leader,
             // A candidate must store its vote.
-            voter: voters.contains(&self.me) && !self.store.health().is_retrying(),
+            voter: voters.contains(&self.me)
+                && !self.has_missed_override()
+                && !self.store.health().is_retrying(),
             sole_voter: voters.len() == 1,
             rank: voters.iter().filter(before).count() as u64,
             last_contact: Mono(self.leader_contact_ms.load(Ordering::Relaxed)).max(
