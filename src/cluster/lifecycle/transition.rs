@@ -45,6 +45,15 @@ pub enum Transition {
     Settle(Proof),
     /// The coordinator drops a proof that a join has overtaken.
     Discard(Proof),
+    /// A member or the cluster gets a new name. The same transaction updates the references to it.
+    Rename {
+        /// The member; `None` for the cluster.
+        node: Option<NodeId>,
+        /// The new name.
+        name: String,
+        /// The number of the last configuration change that the requester has seen.
+        change: u64,
+    },
     /// A member loses its vote, or is removed.
     RemoveVote {
         /// The member.
@@ -172,6 +181,7 @@ impl Record {
                 require(self.ends_quorum, Rejection::Outdated)?;
                 self.prepared.insert(node);
             }
+            Transition::Rename { .. } => {}
             Transition::BeginFencing(id, request) => self.fencing.extend([(id, request)]),
             Transition::EndFencing(id, proof) => {
                 self.fencing.remove(&id);

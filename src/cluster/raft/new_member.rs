@@ -31,9 +31,9 @@ pub(super) fn initial_status_command(state: &State, member: &Member) -> Option<C
         .then(|| never_started_command(member.id, &member.name))
 }
 
-/// Returns the write that resets the status of a member that becomes a witness. The new entry has no
+/// Returns the write that resets the status of a member that becomes a witness or is renamed. The new entry has no
 /// incarnation, so a start that is already dispatched cannot be recorded as pending and never runs.
-pub(super) fn witness_status_command(state: &State, member: &Member) -> Option<Command> {
+pub(super) fn reset_status_command(state: &State, member: &Member) -> Option<Command> {
     let entry = NodeIdentity::new(member.id, member.name.clone()).xpath("");
     let reset = vec![
         Command::delete_xpath(&entry),

@@ -16,7 +16,7 @@ use super::confirmed_commit::{CONFIRM_TIMEOUT_RANGE_S, UnconfirmedChange};
 use super::credentials;
 use super::dedup::Dedup;
 use super::history::{History, HistoryEntry};
-use super::new_member::{initial_status_command, witness_status_command};
+use super::new_member::{initial_status_command, reset_status_command};
 use super::ownership;
 use super::two_node::check_preconditions;
 use super::types::{
@@ -159,12 +159,52 @@ fn apply_transition(
             let patch = cib::patch::diff(before.root(), state.cib.root());
             (outcome, Some(patch).filter(|it| !it.changes.is_empty()))
         }
+        Ok((command, Transition::Rename { node, name, change })) => {
+            rename(state, node, name, change, &command)
+        }
         Ok((command, _)) => apply_cib(state, &command),
         Err(why @ Rejection::VotersChanged) => {
             (rejected_outcome(CrmExit::OLD, why.to_string()), None)
         }
         Err(why) => (rejected_outcome(CrmExit::UNSAFE, why.to_string()), None),
     }
+}
+
+fn rename(
+    state: &mut State,
+    node: Option<NodeId>,
+    name: String,
+    change: u64,
+    command: &Command,
+) -> (Outcome, Option<Patch>) {
+    let is_blocked = |id| {
+        !state.members.contains_key(&id)
+            || state.owns_resources(id)
+            || state.member_named(&name).is_some()
+    };
+    if state.history.newest() != change || node.is_some_and(is_blocked) {
+        let message = "the cluster has changed meanwhile; nothing was renamed, so try again";
+        return (rejected_outcome(CrmExit::OLD, message.into()), None);
+    }
+    let before = state.cib.clone();
+    let (outcome, _) = apply_cib(state, command);
+    if outcome.message().is_none() {
+        match node.and_then(|id| Arc::make_mut(&mut state.members).get_mut(&id)) {
+            // A new map announces the change to those who list the members.
+            None => (state.name, state.members) = (name, Arc::new((*state.members).clone())),
+            Some(member) => {
+                member.name = name.as_str().into();
+                let member = member.clone();
+                if let Some(reset) =
+                    reset_status_command(state, &member).filter(|_| member.role.runs_resources())
+                {
+                    apply_cib(state, &reset);
+                }
+            }
+        }
+    }
+    let patch = cib::patch::diff(before.root(), state.cib.root());
+    (outcome, Some(patch).filter(|it| !it.changes.is_empty()))
 }
 
 fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<Patch>) {
@@ -514,7 +554,7 @@ fn set_role(state: &mut State, id: NodeId, role: MemberRole) -> (Outcome, Option
     member.role = role;
     let command = match (ran_resources, role.runs_resources()) {
         (false, true) => initial_status_command(state, &state.members[&id]),
-        (true, false) => witness_status_command(state, &state.members[&id]),
+        (true, false) => reset_status_command(state, &state.members[&id]),
         _ => None,
     };
     match command {

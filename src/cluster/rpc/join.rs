@@ -174,7 +174,7 @@ pub fn ensure_not_member(paths: &Paths) -> Result<(), Error> {
 }
 
 /// Validates a node name. Names are used in paths, attributes and environment variables.
-pub(super) fn check_name(name: &NodeName) -> Result<(), Error> {
+pub fn check_name(name: &NodeName) -> Result<(), Error> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let text = name.as_str();
     let is_valid = !text.is_empty()

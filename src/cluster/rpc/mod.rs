@@ -10,6 +10,7 @@ mod authkey;
 mod authorise;
 mod ca;
 mod calls;
+mod cluster_request;
 mod common;
 mod container_enrollment;
 mod convert;
@@ -48,6 +49,7 @@ pub use ca::{CertificateSpec, ClusterCa, KeyAndCsr};
 pub use calls::{
     AdminCall, CallDecodeError, PeerCall, PeerCertificateRequest, Question, RedeemLoginCode,
 };
+pub use cluster_request::{CLUSTER_CALL, ClusterRequest};
 pub use common::{CommonAdminHandler, make_token};
 pub use container_enrollment::{EnrollmentParams, introduce, wait_for_enrollment};
 pub use health_report::{
@@ -59,7 +61,7 @@ pub use impersonation::{ImpersonatedRequest, UserCredential};
 pub use join::init_with;
 pub use join::{
     BootstrapParams, CERTIFICATE_DAYS_OPTION, JoinHandler, JoinParams, certificate_expiry,
-    ensure_not_member, init, join,
+    check_name, ensure_not_member, init, join,
 };
 #[doc(hidden)]
 pub use join_tokens::{
@@ -69,7 +71,7 @@ pub use keyring::{Keyring, renew_if_expired};
 pub use metrics::{METRICS, MetricsResponse};
 pub use node::{
     ADMIN_GROUP, ClusterMetricsExporters, MetricsSettings, NodeConfig, PORT, Paths, Profile,
-    lease_address, parse_address,
+    lease_address, parse_address, store_names,
 };
 pub use peers::Peers;
 #[doc(hidden)]

@@ -389,6 +389,19 @@ impl NodeConfig {
     }
 }
 
+/// Stores the names of the cluster and of this node.
+///
+/// # Errors
+/// Fails if the configuration cannot be written.
+pub fn store_names(paths: &Paths, cluster: &str, node: &NodeName) -> Result<(), Error> {
+    let renamed = NodeConfig {
+        cluster_name: cluster.into(),
+        name: node.clone(),
+        ..NodeConfig::load_stored(paths)?
+    };
+    renamed.save(paths)
+}
+
 /// Returns the problem with an invalid SBD configuration.
 pub(super) fn sbd_problem(
     sbd: Option<&SbdConfig>,
