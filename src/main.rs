@@ -113,6 +113,11 @@ enum Command {
         To keep the history too, create the cluster with `systole init --history FILE`."
     )]
     Restore(daemon::RestoreArgs),
+    /// Give this node quorum while a majority of the voters is off; they rejoin when they return
+    #[command(after_help = "Example:\n  systole continue-alone\n\n\
+        The missing nodes are then fenced, if fencing is enabled.\n\
+        The override ends when a majority is back, or when this node is restarted.")]
+    ContinueAlone(systole_daemon::ContinueAloneArgs),
     /// Make this node the only member of a new cluster, after a majority of the voters is lost
     #[command(
         after_help = "Examples:\n  systole force-quorum --dry-run\n  systole force-quorum\n\n\
@@ -355,6 +360,7 @@ fn dispatch() -> ExitCode {
             Some(RemoteCommand::Join(join)) => daemon::remote::join(&join),
             None => daemon::remote::run(&remote.options),
         },
+        Command::ContinueAlone(args) => systole_daemon::continue_alone(&args),
         Command::SetAddress(args) => systole_daemon::set_address(&args),
         Command::CheckSettings(args) => systole_daemon::check_settings(&args),
         Command::Stop(stop) => daemon::stop(&stop),

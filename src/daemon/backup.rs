@@ -2,7 +2,7 @@
 //! history of a cluster in one file.
 
 mod archive;
-mod nodes;
+pub(super) mod nodes;
 mod restore;
 
 use std::io::ErrorKind;

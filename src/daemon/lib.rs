@@ -17,8 +17,10 @@ mod addresses;
 mod agent_env;
 mod backup;
 mod certificates;
+mod cib_files;
 mod command;
 mod containers;
+mod continue_alone;
 mod deliver;
 mod diagnostics;
 mod duplicate;
@@ -30,10 +32,12 @@ mod identity_switch;
 mod incidents;
 mod join_check;
 mod log;
+mod names;
 mod notifications;
 mod outcome;
 mod pair;
 mod preflight;
+mod process_alias;
 mod readiness;
 mod released;
 mod reload;
@@ -63,6 +67,8 @@ mod web_token;
 #[doc(hidden)]
 pub use backup::{BackupArgs, RestoreArgs, backup, restore};
 pub use command::{InitArgs, JoinArgs, init, join, links, schemas, unit};
+#[doc(hidden)]
+pub use continue_alone::{ContinueAloneArgs, continue_alone};
 #[doc(hidden)]
 pub use force_quorum::{ForceQuorumArgs, force_quorum};
 pub use guard::process::guard_process;

@@ -11,7 +11,7 @@ use crate::cib::{self, Cib, Command, status::node_state::NodeState};
 use crate::clock::wall_s;
 use crate::node;
 use crate::raft::Member;
-use crate::rpc::{NodeConfig, PeerCall, PeerRequest};
+use crate::rpc::{NodeConfig, Paths, PeerCall, PeerRequest};
 use crate::terms::{ExecStatus, NodeId, NodeName, Verb};
 use crate::{executor, fencer};
 use systole_admin::corosync_conf;
@@ -25,35 +25,43 @@ pub(super) fn members_event(members: &BTreeMap<NodeId, Member>) -> Event {
     }
 }
 
-/// Callback that writes the member list to a file.
-pub(super) type MemberListWriter = Box<dyn Fn(&BTreeMap<NodeId, Member>) + Send + Sync>;
+/// Callback that writes the cluster's name and members to a file.
+pub(super) type MemberListWriter = Box<dyn Fn(&str, &BTreeMap<NodeId, Member>) + Send + Sync>;
 
 /// Returns a callback that maintains `corosync.conf` in the node directory. Systole does not need
 /// the file, so write errors are only logged.
-pub(super) fn corosync_conf_writer(data: &Path, config: &NodeConfig) -> MemberListWriter {
-    let path = data.join(corosync_conf::NAME);
-    let (cluster, uuid) = (
-        config.cluster_name.clone(),
-        config.cluster.simple().to_string(),
-    );
-    Box::new(move |members| {
-        let text = corosync_conf::text(&cluster, &uuid, members.values());
-        if std::fs::read_to_string(&path).is_ok_and(|old| old == text) {
-            return;
+pub(super) fn corosync_conf_writer(paths: &Paths, config: &NodeConfig) -> MemberListWriter {
+    let (paths, uuid) = (paths.clone(), config.cluster.simple().to_string());
+    Box::new(move |cluster, members| {
+        let text = corosync_conf::text(cluster, &uuid, members.values());
+        write_if_changed(&paths.data.join(corosync_conf::NAME), &text);
+        // pcs cannot restore a backup in which this is a link. Corosync's own file stays.
+        let public = Path::new("/etc/corosync/corosync.conf");
+        let is_generated =
+            |it: String| it.contains(&uuid) || it.lines().next() == text.lines().next();
+        if crate::runtime::replaces_pacemaker(&paths)
+            && std::fs::read_to_string(public).is_ok_and(is_generated)
+        {
+            write_if_changed(public, &text);
         }
-        // Replace atomically, since clients may read it at any time. No fsync, which would block
-        // the daemon's loop; the file is rewritten at each start.
-        let new = path.with_extension("new");
-        let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &path));
-        if let Err(error) = written {
-            tracing::warn!(
+    })
+}
+
+fn write_if_changed(path: &Path, text: &str) {
+    if !path.is_symlink() && std::fs::read_to_string(path).is_ok_and(|old| old == text) {
+        return;
+    }
+    // Replace atomically, since clients may read it at any time. No fsync, which would block
+    // the daemon's loop; the file is rewritten at each start.
+    let new = path.with_extension("new");
+    let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, path));
+    if let Err(error) = written {
+        tracing::warn!(
                 path = %path.display(),
                 %error,
                 "failed to write the member list to {}: {error}",
-                path.display()
-            );
-        }
-    })
+                path.display() );
+    }
 }
 
 impl Router {

@@ -39,7 +39,7 @@ pub(super) struct Member {
 
 /// Returns the path from which the next daemon starts. An upgrade may redirect a symlink, and after
 /// one the kernel no longer reports the path.
-fn next_binary() -> PathBuf {
+pub(super) fn next_binary() -> PathBuf {
     let invoked = PathBuf::from(std::env::args_os().next().unwrap_or_default());
     match invoked.is_absolute() && invoked.ends_with("systole") {
         true => invoked,

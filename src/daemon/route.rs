@@ -274,7 +274,7 @@ impl Router {
         self.attributes
             .send(notifications::members_event(&members))
             .await;
-        (self.write_member_list)(&members);
+        (self.write_member_list)(&self.raft.local().name, &members);
         let members = members.values().map(|m| Member {
             id: m.id,
             name: m.name.clone(),

@@ -37,13 +37,17 @@ fn create_subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
 /// Provides the paths by which agents and monitoring programs recognize a cluster node, unless
 /// Pacemaker itself is installed.
 pub(super) fn link_pacemaker_socket(paths: &Paths) {
-    let is_replaced =
-        std::fs::read_link("/usr/sbin/crm_mon").is_ok_and(|it| it.ends_with("systole"));
-    if is_replaced && paths.socket == Paths::new(None).socket {
+    if replaces_pacemaker(paths) {
         // They exist after a reload.
         let _ = DirBuilder::new().mode(0o755).create("/run/crm");
         let _ = std::os::unix::fs::symlink(&paths.socket, "/run/crm/cib_ro");
     }
+}
+
+/// Whether this is the machine's own node, and Pacemaker's tools are links to Systole.
+pub(super) fn replaces_pacemaker(paths: &Paths) -> bool {
+    paths.socket == Paths::new(None).socket
+        && std::fs::read_link("/usr/sbin/crm_mon").is_ok_and(|it| it.ends_with("systole"))
 }
 
 /// Where running agents are registered.

@@ -9,7 +9,9 @@ pub(super) mod fencing;
 pub(super) mod live_status;
 mod members;
 pub(super) mod metrics;
+mod quorum;
 pub(super) mod removal;
+mod rename;
 mod scheduler_inputs;
 mod status;
 mod two_node;
@@ -357,6 +359,9 @@ impl Service {
             )),
             (None, AdminRequest::Call(name, body)) if name == rpc::WEB_SESSION_CALL => {
                 self.handle_web_session(&caller, body).await
+            }
+            (None, AdminRequest::Call(name, body)) if name == rpc::CLUSTER_CALL => {
+                self.handle_cluster_call(&caller.user, body).await
             }
             (None, AdminRequest::Call(name, body)) if name == rpc::READINESS_CALL => {
                 let request = serde_json::from_value(body);

@@ -151,6 +151,12 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         ..config.raft(&paths)
     };
     let raft = Raft::start(raft_config, Arc::new(peers.clone())).await?;
+    let guard_dir = runtime::guard_dir(&paths);
+    let startup = presence::Startup {
+        boot: runtime::boot_id(),
+        resumed: guard::is_alive(&paths.data) || guard_dir.as_deref().is_some_and(Journal::exists),
+    };
+    raft::resume_quorum_override(&raft, startup.resumed).await?;
     let changes = raft.subscribe();
     let highest_term = raft.highest_term();
 
@@ -165,11 +171,6 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         highest_term: Arc::clone(&highest_term),
         newest_voters: raft.newest_voters(),
     })?;
-    let guard_dir = runtime::guard_dir(&paths);
-    let startup = presence::Startup {
-        boot: runtime::boot_id(),
-        resumed: guard::is_alive(&paths.data) || guard_dir.as_deref().is_some_and(Journal::exists),
-    };
     presence.send(presence::Event::Startup(startup)).await;
     let (supervisor, mut failures) = Supervisor::new();
     let guard_client = Arc::new(Mutex::new(GuardClient::new(&paths.data)));
@@ -365,7 +366,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         highest_term,
         shared: Arc::clone(&shared),
         guard_client: Arc::clone(&guard_client),
-        write_member_list: super::notifications::corosync_conf_writer(&paths.data, &config),
+        write_member_list: super::notifications::corosync_conf_writer(&paths, &config),
         new_guard: {
             let data = paths.data.clone();
             Box::new(move || guard::process::spawn(&data, &program))
@@ -387,8 +388,12 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     // After a reload or a crash, standby would stop running resources.
     let executor_out = match startup.resumed || !role.runs_resources() {
         true => executor_out,
-        false => super::start_state::apply(paths.socket.clone(), name.to_string(), executor_out),
+        false => {
+            let output = super::cib_files::load_restored(&raft, &paths, executor_out);
+            super::start_state::apply(paths.socket.clone(), name.to_string(), output)
+        }
     };
+    tokio::spawn(super::cib_files::run_loop(raft.clone(), paths.clone()));
     let inbox = Inbox {
         changes,
         presence: presence_out,
@@ -454,6 +459,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let duplicate = super::duplicate::await_report(paths.clone(), presence.clone(), startup.boot);
+    let renamed = super::names::await_rename(raft.clone(), paths.clone(), Arc::clone(&config));
+    let is_idle = || executor.status().active.is_empty() && !raft.local().owns_resources(me);
     let failure = tokio::select! {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
@@ -464,6 +471,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's main loop failed: {e}"))),
         Some(why) = failures.recv() => Some(why),
         Ok(why) = tokio::spawn(duplicate) => Some(why),
+        Ok(Some(())) = tokio::spawn(super::process_alias::await_kill(paths.clone())) => Some("pacemakerd was killed".into()),
+        Ok(()) = tokio::spawn(renamed) => Some(super::names::restart(&paths, &guard_client, is_idle).await),
     };
     if let Some(why) = failure {
         // Resources keep running until the next daemon takes over, or the guard stops them.

@@ -13,7 +13,7 @@ const VARIABLE: &str = "PCMK_node_start_state";
 pub(super) fn apply<T: Send + 'static>(
     socket: PathBuf,
     name: String,
-    mut output: UnboundedReceiver<T>,
+    output: UnboundedReceiver<T>,
 ) -> UnboundedReceiver<T> {
     let is_standby = match &*std::env::var(VARIABLE).unwrap_or_default().to_lowercase() {
         "standby" => true,
@@ -24,16 +24,23 @@ pub(super) fn apply<T: Send + 'static>(
             return output;
         }
     };
+    tracing::info!("{VARIABLE} sets this node's standby to {is_standby}");
+    hold_until(output, move || {
+        set_standby(&socket, &name, is_standby).is_ok()
+    })
+}
+
+/// Holds a channel's messages back until a blocking attempt has succeeded.
+pub(super) fn hold_until<T: Send + 'static>(
+    mut output: UnboundedReceiver<T>,
+    attempt: impl Fn() -> bool + Clone + Send + 'static,
+) -> UnboundedReceiver<T> {
     let (sender, delayed) = unbounded_channel();
     tokio::spawn(async move {
-        let attempt = move || set_standby(&socket, &name, is_standby);
-        while !matches!(
-            tokio::task::spawn_blocking(attempt.clone()).await,
-            Ok(Ok(_))
-        ) {
+        while !matches!(tokio::task::spawn_blocking(attempt.clone()).await, Ok(true)) {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
-        tracing::info!("{VARIABLE} has set this node's standby to {is_standby}");
+
         while output
             .recv()
             .await

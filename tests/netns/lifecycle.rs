@@ -12,6 +12,10 @@ use crate::takeover::{Logged, NO_FENCING, SLOW};
 use crate::two_nodes::on_two;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "lifecycle::renaming_stops_no_service",
+        renaming_stops_no_service,
+    ),
     ("lifecycle::start_state_applies_before_any_start", || {
         on_stage_of(3, false, starts_in_standby)
     }),
@@ -170,6 +174,47 @@ fn node_that_boots_slowly_is_not_fenced() {
         stage.cluster.await_all_online(30_000).unwrap();
         assert_eq!(count_in_logs(stage, "requesting fencing"), 0);
     });
+}
+
+fn renaming_stops_no_service() {
+    let lab = lab_of(3, false);
+    let it = Logged::start(
+        &lab,
+        &[
+            crate::takeover::POWER,
+            SLOW,
+            "location next slow 50: host3\n",
+        ],
+        &["start slow host2"],
+    );
+    it.cluster.await_level(30_000).unwrap();
+    let crm = |line: &str| it.cluster.crm("host2", &Vec::from_iter(line.split(' ')));
+    crm("-w node standby host1").unwrap();
+    it.end_daemon("host3", Signal::TERM);
+    it.settle();
+    for refused in ["host2 busy", "host3 HOST1", "host3 a/b", "none x"] {
+        crm(&format!("cluster rename --node {refused}")).expect_err(refused);
+    }
+    crm("cluster rename --node host3 db3").unwrap();
+    crm("cluster rename shop").unwrap();
+    it.cluster.start_daemon("host3").unwrap();
+    let await_name = |host, name: &str| {
+        let has_name = || {
+            let stored = std::fs::read_to_string(lab.disk(host).join("node.toml")).unwrap();
+            stored.contains(&format!("{name:?}")) && stored.contains("shop")
+        };
+        it.cluster.wait(name, 60_000, has_name).unwrap();
+        it.settle();
+    };
+    await_name("host3", "db3");
+    crm("cluster rename --node host1 db1").unwrap();
+    await_name("host1", "db1");
+    crm("-w node online db1").unwrap();
+    assert_eq!(it.read("actions"), "start slow host2\n");
+    crm("-w node standby host2").unwrap();
+    assert!(it.read("actions").ends_with("start slow db3\n"));
+    assert_eq!(it.cluster.online("host3"), ["db1", "db3"]);
+    assert_eq!(lab.switch_log(), []);
 }
 
 fn starts_in_standby(Stage { lab, cluster, .. }: &Stage<'_>) {

@@ -42,6 +42,7 @@ mod gate;
 mod health_checks;
 mod impairment;
 mod keepalived_tutorials;
+mod last_node;
 mod lifecycle;
 mod lists;
 mod login;
@@ -95,6 +96,7 @@ fn scenarios() -> Vec<Scenario> {
         cluster::SCENARIOS,
         takeover::SCENARIOS,
         lifecycle::SCENARIOS,
+        last_node::SCENARIOS,
         failed_stops::SCENARIOS,
         readiness::SCENARIOS,
         failure_handling::SCENARIOS,

@@ -131,7 +131,7 @@ const DEPENDENT: &str = "primitive ping ocf:systole:logged params log=LOG attrib
     primitive app ocf:systole:logged params log=LOG op monitor interval=2s\n\
     location connected app rule -inf: not_defined pingd or pingd lte 0\n";
 
-const POWER: &str = "primitive power stonith:fence_hook params hook=/run/systole-lab/bin/fence_netns pcmk_host_check=none\n\
+pub(crate) const POWER: &str = "primitive power stonith:fence_hook params hook=/run/systole-lab/bin/fence_netns pcmk_host_check=none\n\
                      property stonith-enabled=true\n";
 pub(crate) const NO_FENCING: &str = "property stonith-enabled=false\n";
 
@@ -175,7 +175,7 @@ impl<'a> Logged<'a> {
         std::fs::read_to_string(self.file(name)).unwrap_or_default()
     }
 
-    fn settle(&self) {
+    pub(crate) fn settle(&self) {
         sleep(Duration::from_secs(3));
         self.cluster
             .crm_on_any_host(&["cluster", "wait", "60"])

@@ -171,8 +171,10 @@ pub enum ClusterCommand {
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Run(ForwardedArgs),
-    /// Unsupported crmsh command; run it to see the alternative
-    #[command(hide = true)]
+    /// Rename the cluster, or a node that runs no resources
+    #[command(
+        after_help = "Examples:\n  crm cluster rename shop\n  crm cluster rename --node node3 db3"
+    )]
     Rename(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true, name = "crash_test")]

@@ -91,9 +91,7 @@ pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Run(words) => {
             unsupported::reject_command(shell, "cluster run", &words.words)
         }
-        ClusterCommand::Rename(words) => {
-            unsupported::reject_command(shell, "cluster rename", &words.words)
-        }
+        ClusterCommand::Rename(words) => rename(shell, &words.words),
         ClusterCommand::CrashTest(words) => {
             unsupported::reject_command(shell, "cluster crash_test", &words.words)
         }
@@ -101,6 +99,22 @@ pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
             unsupported::reject_command(shell, "cluster geo", &words.words)
         }
     }
+}
+
+fn rename(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
+    let (node, name) = match words {
+        [name] if !name.starts_with('-') => (None, name.clone()),
+        [option, node, name] if option == "--node" => (Some(node.clone()), name.clone()),
+        _ => {
+            return Err(Failure::usage("expected the new name")
+                .with_hint("crm cluster rename NAME, or crm cluster rename --node OLD NEW"));
+        }
+    };
+    let text = crate::access::send_request(
+        &mut *shell.access,
+        crate::rpc::ClusterRequest::Rename { node, name },
+    )?;
+    shell.print_line(&text)
 }
 
 fn run_bootstrap_command(command: &[&str], words: Vec<String>) -> Result<(), Failure> {

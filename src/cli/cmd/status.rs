@@ -285,13 +285,22 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         lines.extend(repeating_actions_warning(cluster).map(|text| format!("  * {text}")));
         let failure = cluster.more["coordinator"]["plan_failure"].as_str();
         lines.extend(failure.map(|why| format!("  * POLICY ENGINE FAILED on this node: {why}")));
+        if cluster.more["quorum_override"] == true {
+            lines.push("  * QUORUM OVERRIDDEN: only this node votes, until a majority is back or it is restarted".into());
+        }
         lines.push(format!("  * {}", format_voters(cluster)));
     }
-    lines.extend(
-        takeover::describe_blocking_nodes(cib)
-            .iter()
-            .map(|it| format!("  * {it}")),
-    );
+    // A node that ignores the loss of quorum waits for no other.
+    if quorate(cib, cluster)
+        || facts.options.fencing_enabled
+        || facts.options.no_quorum_policy != crate::policy::facts::QuorumPolicy::Ignore
+    {
+        lines.extend(
+            takeover::describe_blocking_nodes(cib)
+                .iter()
+                .map(|it| format!("  * {it}")),
+        );
+    }
     if pair::is_enabled(cib) {
         lines.push(format!("  * Pair mode: {}", pair::DESCRIPTION));
     } else if let Some(line) = protection_summary(cib, facts) {

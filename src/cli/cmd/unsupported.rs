@@ -79,11 +79,6 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
         "ssh",
     ),
     (
-        "cluster rename",
-        "the name is an ordinary cluster option, and nothing depends on it",
-        "crm configure property cluster-name=NAME",
-    ),
-    (
         "cluster crash_test",
         "Systole has its own fault injection commands",
         "crm drill --node NODE --really, or systole lab chaos in local network namespaces",

@@ -152,20 +152,25 @@ impl<'a> NodeMap<'a> {
         let renamed = self.pairs.iter();
         let renamed = renamed.filter(|(old, new)| new.is_some_and(|new| new.name != old.name));
         let names: Vec<&str> = renamed.map(|(old, _)| old.name).collect();
-        let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c);
-        let mut found = Vec::new();
-        for owner in self.saved.descendants() {
-            let sets = owner.children_named("instance_attributes");
-            for pair in sets.flat_map(Element::children) {
-                let mut words = pair.get("value").unwrap_or_default().split(is_separator);
-                if words.any(|word| names.contains(&word)) {
-                    let name = pair.get("name").unwrap_or_default();
-                    found.push(format!("{name} of {}", owner.id().unwrap_or_default()));
-                }
+        parameters_naming(self.saved, &names)
+    }
+}
+
+/// Lists the parameters that contain one of these names.
+pub(crate) fn parameters_naming(configuration: &Element, names: &[&str]) -> Vec<String> {
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c);
+    let mut found = Vec::new();
+    for owner in configuration.descendants() {
+        let sets = owner.children_named("instance_attributes");
+        for pair in sets.flat_map(Element::children) {
+            let mut words = pair.get("value").unwrap_or_default().split(is_separator);
+            if words.any(|word| names.contains(&word)) {
+                let name = pair.get("name").unwrap_or_default();
+                found.push(format!("{name} of {}", owner.id().unwrap_or_default()));
             }
         }
-        found
     }
+    found
 }
 
 /// Updates an element id that tools derived from the old node's id or name. The old element id
@@ -196,7 +201,8 @@ fn renumber(
     }
 }
 
-fn visit(element: &mut Element, action: &mut dyn FnMut(&mut Element)) {
+/// Calls `action` on an element and all its descendants.
+pub(crate) fn visit(element: &mut Element, action: &mut dyn FnMut(&mut Element)) {
     action(element);
     for child in element.children_mut() {
         visit(child, action);

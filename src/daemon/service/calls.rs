@@ -6,9 +6,9 @@ use super::{Service, scheduler_inputs, web_auth};
 use crate::clock::Mono;
 use crate::outcome::Failure;
 use crate::rpc::{
-    AccessGrant, AdminCall, AdminRequest, AdminResponse, Caller, HealthReportRequest,
-    InputsRequest, NodeInputsRequest, NodeReportPartRequest, PeerCall, PeerResponse, Question,
-    RedeemLoginCode, ReportPartRequest, SecretRequest, WebAuthRequest,
+    AccessGrant, AdminCall, AdminRequest, AdminResponse, Caller, ClusterRequest,
+    HealthReportRequest, InputsRequest, NodeInputsRequest, NodeReportPartRequest, PeerCall,
+    PeerResponse, Question, RedeemLoginCode, ReportPartRequest, SecretRequest, WebAuthRequest,
 };
 use crate::terms::{CrmExit, NodeId};
 use crate::{attributes, fencer};
@@ -97,6 +97,21 @@ impl Service {
             }
             AdminCall::Metrics(()) => json_response::<()>(&self.collect_metrics()),
         }
+    }
+
+    pub(super) async fn handle_cluster_call(
+        &self,
+        user: &str,
+        body: serde_json::Value,
+    ) -> Result<AdminResponse, Failure> {
+        let text =
+            match serde_json::from_value(body).map_err(|e| (CrmExit::USAGE, e.to_string()))? {
+                ClusterRequest::ExpectVotes(votes) => self.expect_votes(votes, user).await?,
+                ClusterRequest::Rename { node, name } => {
+                    self.rename(node.as_deref(), &name, user).await?
+                }
+            };
+        json_response::<ClusterRequest>(&text)
     }
 
     async fn query_fencer(

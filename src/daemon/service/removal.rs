@@ -44,7 +44,7 @@ impl Service {
 }
 
 /// Whether the node is known to run nothing, and the scheduler has no resource action for it.
-fn is_idle(state: &State, id: NodeId) -> bool {
+pub(super) fn is_idle(state: &State, id: NodeId) -> bool {
     let Some(member) = state.members.get(&id).filter(|it| it.role.runs_resources()) else {
         return true;
     };

@@ -114,6 +114,7 @@ impl Service {
             "settings_problem": crate::settings::last_problem(),
             "two_node": self.two_node_status(),
             "pair_mode": pair::is_enabled(&self.raft.local().cib),
+            "quorum_override": crate::raft::is_quorum_overridden(&self.raft),
             "level": self.level_status(),
             "voters": self.raft.voters().into_iter().flatten().collect::<BTreeSet<_>>(),
             "fencing": { "history": *self.fencer.history() },

@@ -35,7 +35,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut parser = OptionParser::new(OPTIONS, args);
     let mut style = MemberListStyle::default();
-    let mut command = "";
+    let (mut command, mut expected) = ("", None);
     while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
@@ -62,9 +62,13 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
                     }
                 }
             }
-            "votes" | "node" | "expected" | "forget-device" => return Err(votes_read_only_error()),
+            "expected" => expected = Some(value),
+            "votes" | "node" | "forget-device" => return Err(votes_read_only_error()),
             name => command = name,
         }
+    }
+    if let Some(votes) = expected {
+        return expect_votes(tool, &votes);
     }
     match command {
         "list" => {
@@ -78,6 +82,23 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             quorum::result(&membership)
         }
     }
+}
+
+/// `-e`. Like Corosync's tool, it prints nothing, and exits with 1 after any error.
+fn expect_votes(tool: &mut Tool, votes: &str) -> Result<(), Failure> {
+    let done = match votes.parse() {
+        Ok(votes @ 1..) => crate::access::send_request(
+            &mut *tool.access,
+            crate::rpc::ClusterRequest::ExpectVotes(votes),
+        ),
+        _ => Err(Failure::usage(format!(
+            "the expected votes must be a positive number, not `{votes}`"
+        ))),
+    };
+    done.map(drop).map_err(|it| Failure {
+        exit: CrmExit::ERROR,
+        ..it
+    })
 }
 
 fn votes_read_only_error() -> Failure {
