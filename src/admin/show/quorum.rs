@@ -41,9 +41,13 @@ pub fn status(membership: &MembershipView, style: &MemberListStyle) -> String {
         .members()
         .iter()
         .filter(|member| membership.is_in_partition(member));
-    let (yes, flags) = match membership.status.quorate {
-        true => ("Yes", "Quorate"),
-        false => ("No", ""),
+    // pcs refuses to stop a node if these figures say that quorum would end.
+    let is_two_node = membership.status.more["two_node"]["now"].is_object();
+    let (yes, flags) = match (membership.status.quorate, is_two_node) {
+        (true, false) => ("Yes", "Quorate"),
+        (false, false) => ("No", ""),
+        (true, true) => ("Yes", "2Node Quorate WaitForAll"),
+        (false, true) => ("No", "2Node WaitForAll"),
     };
     format!(
         "Quorum information\n\
@@ -65,7 +69,7 @@ pub fn status(membership: &MembershipView, style: &MemberListStyle) -> String {
         reachable.count(),
         format_node_id(membership.status.me, style),
         membership.ring_id(),
-        expected / 2 + 1,
+        if is_two_node { 1 } else { expected / 2 + 1 },
         if membership.status.quorate {
             "  "
         } else {

@@ -73,17 +73,48 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     run_command(tool, name, &value)
 }
 
+fn remove(tool: &mut Tool, node: &str) -> Result<(), Failure> {
+    // pcs sets this before it removes the third node. The daemon then rewrites the file.
+    let corosync_conf = std::fs::read_to_string("/etc/corosync/corosync.conf").unwrap_or_default();
+    let wants_two_node = corosync_conf.lines().any(|it| it.trim() == "two_node: 1");
+    if let Err(failure) = tool.access.ask(AdminRequest::Remove { node: node.into() }) {
+        // pcs runs this command on every node.
+        return if was_just_removed(tool, node) {
+            Ok(())
+        } else {
+            Err(failure)
+        };
+    }
+    if wants_two_node
+        && crate::ops::membership::MembershipView::fetch(&mut *tool.access)?
+            .votes()
+            .0
+            == 2
+    {
+        tool.access.ask(AdminRequest::TwoNode { on: true }).map_err(|it| {
+            Failure::new(it.exit, format!("{node} is removed, but the loss of either remaining node now stops the cluster: {}", it.message))
+        })?;
+    }
+    Ok(())
+}
+
+fn was_just_removed(tool: &mut Tool, node: &str) -> bool {
+    let is_gone = tool
+        .access
+        .cib()
+        .is_ok_and(|cib| facts_of(&cib).node_by_name(node).is_none());
+    let comment = format!("node {node} removed");
+    is_gone
+        && matches!(tool.access.ask(AdminRequest::Log { last: 5 }), Ok(AdminResponse::History(all)) if all.iter().any(|it| it.comment == comment))
+}
+
 fn run_command(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
     if name == "name" {
         let local = local_node(&mut *tool.access)?;
         return print_property(tool, "uname", &local);
     }
     if name == "remove" {
-        let node = value.to_owned();
-        return match tool.access.ask(AdminRequest::Remove { node })? {
-            AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
-            _ => Ok(()),
-        };
+        return remove(tool, value);
     }
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);

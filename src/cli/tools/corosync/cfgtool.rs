@@ -63,11 +63,34 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
                      its daemon",
             ),
         ),
-        _ => Err(
-            Failure::new(CrmExit::ERROR, "there is no corosync.conf to reload")
-                .with_hint("change the membership with `systole join` and `crm cluster remove`"),
-        ),
+        _ => reload(tool),
     }
+}
+
+/// `-R`: accepts only the change that pcs and crmsh make before they remove a stopped node.
+fn reload(tool: &mut Tool) -> Result<(), Failure> {
+    let text = std::fs::read_to_string("/etc/corosync/corosync.conf").unwrap_or_default();
+    let listed = systole_admin::corosync_conf::parse_nodes(&text);
+    let membership = MembershipView::fetch(&mut *tool.access)?;
+    let is_listed = |member: &&Member| listed.iter().any(|it| it.0 == member.name.as_str());
+    let (kept, dropped): (Vec<_>, Vec<_>) = membership.members().iter().partition(is_listed);
+    // After a migration, the file has a quorum device in place of the witness.
+    let dropped = Vec::from_iter(dropped.into_iter().filter(|it| it.role.runs_resources()));
+    if kept.len() < listed.len()
+        || dropped.is_empty()
+        || dropped.iter().any(|it| membership.is_in_partition(it))
+    {
+        return Err(
+            Failure::new(CrmExit::ERROR, "changes to corosync.conf have no effect")
+                .with_hint("change the membership with `systole join` and `crm cluster remove`"),
+        );
+    }
+    dropped.iter().try_for_each(|it| {
+        tool.line(&format!(
+            "{0} stays a member until `crm_node --force --remove {0}`",
+            it.name
+        ))
+    })
 }
 
 fn peers(membership: &MembershipView) -> impl Iterator<Item = &Member> {
