@@ -246,7 +246,14 @@ impl Access for FileAccess {
         let is_section = matches!(command.target, cib::Target::Section(_));
         let counts_as_update =
             is_section && command.op == cib::Op::Replace && !command.flags.dry_run;
-        let applied = cib::apply_to_file(&cib, &command.at(time_s));
+        let command = command.at(time_s);
+        let mut applied = cib::apply_to_file(&cib, &command);
+        // Pacemaker does not check the XPath of an ACL. A cluster does when the file is pushed.
+        if matches!(&applied.answer, Err(cib::Error::Schema(all)) if all.iter().all(|it| it.element == "acl_permission"))
+        {
+            applied =
+                cib::apply_with_strictness(&cib, &command, cib::schema::SchemaStrictness::Common);
+        }
         let response = applied.answer?;
         let next = if applied.patch.is_some() {
             crate::xml::extent::check_change(cib.root(), applied.cib.root())

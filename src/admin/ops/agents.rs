@@ -100,7 +100,9 @@ pub fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
     // Fence agents share a directory with other system binaries. If one of those binaries were
     // asked for metadata, it would run normally instead of printing any.
     if name.is_fencing() && !name.kind.starts_with("fence_") {
-        let why = format!("{agent} is not a fence agent: fence agent names begin with fence_");
+        let why = format!(
+            "Metadata query for {agent} failed: it is not a fence agent: fence agent names begin with fence_"
+        );
         return Err(Failure::new(CrmExit::NO_SUCH, why).with_hint("crm ra list stonith"));
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
