@@ -49,7 +49,7 @@ fn settings_page_is_current() {
     write_keys(&mut page, tables.next().unwrap_or_default());
     for table in tables {
         let (name, roff) = table.split_once('\n').expect("a heading and its text");
-        page.block(&format!("## `{name}`"));
+        page.block(&format!("## `{}`", markdown(name)));
         write_keys(&mut page, roff);
     }
     page.check("settings.md");
