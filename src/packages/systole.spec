@@ -3,10 +3,12 @@ Version: %{systole_version}
 Release: 1
 Summary: High-availability cluster resource manager
 License: %{systole_licence}
+Packager: %{systole_packager}
 Group: System Environment/Daemons
 # The units reload with /bin/kill. Dependencies on libraries and interpreters are detected.
-Requires: util-linux, procps-ng, iproute
-Requires(post): shadow-utils, coreutils
+# Red Hat and SUSE name these packages differently.
+Requires: util-linux, /usr/bin/pgrep, /usr/sbin/ip
+Requires(post): /usr/sbin/useradd, coreutils
 AutoProv: no
 %global __requires_exclude_from ^/usr/share/doc/
 
@@ -26,6 +28,7 @@ Requires: systole >= %{systole_version}
 Provides: pacemaker = 3.0.2, pacemaker-cli = 3.0.2, pacemaker-schemas = 3.0.2, corosync = 3.1.7
 Conflicts: pacemaker-cli, pacemaker-schemas, pacemaker-remote, corosync
 AutoReqProv: no
+BuildArch: noarch
 
 %description pacemaker-tools
 Provides crm_mon, cibadmin, crm_resource and other tools as links to systole,
@@ -37,6 +40,7 @@ Requires: systole >= %{systole_version}
 Provides: keepalived = 2.2.7
 Conflicts: keepalived
 AutoReqProv: no
+BuildArch: noarch
 
 %description keepalived
 Provides the command keepalived and the unit keepalived.service, so that
@@ -73,6 +77,7 @@ cp -a %{systole_root}/. %{buildroot}
 /usr/sbin/pacemaker*
 /usr/sbin/stonith_admin
 /usr/lib/pacemaker
+/usr/libexec/pacemaker
 /usr/lib/systemd/system/corosync.service
 /usr/lib/systemd/system/pacemaker.service
 /usr/share/pacemaker
@@ -100,7 +105,7 @@ installed
 
 %preun
 . steps
-[ "$1" -gt 0 ] || leaving
+[ "$1" -gt 0 ] || { leaving && disable_units; }
 
 %postun
 . steps
@@ -121,3 +126,7 @@ link_corosync
 %preun keepalived
 . steps
 [ "$1" -gt 0 ] || stop_keepalived
+
+%changelog
+* %{systole_date} %{systole_packager} - %{systole_version}-1
+- See CHANGELOG.md in /usr/share/doc/systole.
