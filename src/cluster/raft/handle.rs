@@ -25,7 +25,7 @@ use super::network::{
     ConnectionFactory, Message, Reply, check_contiguous, decode, encode, is_keepalive,
     repeat_until_answered, send_request,
 };
-use super::quorum_override::Override;
+use super::override_marker::Override;
 use super::state::State;
 use super::store::{Contents, Identity, Store};
 use super::two_node_driver::TwoNode;

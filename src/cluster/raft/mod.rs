@@ -37,6 +37,7 @@ mod membership;
 mod network;
 mod new_member;
 mod offline;
+mod override_marker;
 mod ownership;
 mod progress_checks;
 mod quorum_override;

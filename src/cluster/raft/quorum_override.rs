@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;
-use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
@@ -17,6 +16,7 @@ use super::cluster_level::has_lifecycle;
 use super::dedup::Dedup;
 use super::handle::{Inner, Raft};
 use super::membership::MembershipStep;
+use super::override_marker::{MARKER_FILE, Override};
 use super::snapshot;
 use super::state::{State, voting_members};
 use super::store::disk_error;
@@ -29,8 +29,6 @@ use crate::terms::NodeId;
 use crate::xml::{Element, write::pretty};
 use crate::{clock, files};
 
-/// Exists in the data directory from the confirmation until all voters vote again.
-const MARKER_FILE: &str = "raft.override";
 /// The least distance that an override skips. No cluster has as many elections, or entries that one
 /// of its voters lacks.
 const GAP: u64 = 1_000_000_000;
@@ -41,24 +39,6 @@ const END_GAP: u64 = 1_000;
 /// Another survivor denies a pre-vote that it has just granted to a third.
 const PRE_VOTE_ROUNDS: u32 = 10;
 const PRE_VOTE_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// Whether this node is the sole voter by an operator's decision.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Override {
-    Off,
-    /// An earlier daemon was, and [`resume_quorum_override`] has not decided yet.
-    Inherited,
-    Active,
-}
-
-impl Override {
-    pub(super) fn load(dir: &Path) -> Self {
-        match dir.join(MARKER_FILE).exists() {
-            true => Self::Inherited,
-            false => Self::Off,
-        }
-    }
-}
 
 /// Whether this node has quorum only because an operator said so.
 pub fn is_quorum_overridden(raft: &Raft) -> bool {
@@ -72,10 +52,10 @@ pub fn is_quorum_overridden(raft: &Raft) -> bool {
 /// `Refused` with the reason and the next step, or the failure of the disk.
 pub async fn override_quorum(raft: &Raft, expected_votes: usize) -> Result<(), Error> {
     let inner = &raft.inner;
-    let (state, dedup) = inner.state_at_log_end()?;
-    check(raft, &state, expected_votes)
+    check(raft, &inner.state_at_log_end()?.0, expected_votes)
         .await
         .map_err(Error::Refused)?;
+    let (state, dedup) = inner.state_at_log_end()?;
     let marker = inner.config.dir.join(MARKER_FILE);
     files::replace(&marker, b"").map_err(|e| disk_error("write", &marker, &e))?;
     *inner.override_state() = Override::Active;
