@@ -663,6 +663,43 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
+        topic: "Failed reload",
+        names: &[],
+        applies: |it, context| {
+            let failed = context.facts[1].iter().filter(|(key, calls)| {
+                key.kind == Kind::Calls
+                    && calls.contains("reload-agent=1")
+                    && words(Some(calls)).contains(&"stop")
+            });
+            let mut affected = failed
+                .flat_map(|(key, _)| primitives_in(&key.subject))
+                .collect();
+            add_dependents(&mut affected, &context.facts[1]);
+            primitives_in(&it.key.to_string())
+                .iter()
+                .any(|id| affected.contains(id))
+        },
+    },
+    Accepted {
+        topic: "Survivor of two nodes",
+        names: &[],
+        applies: |it, context| {
+            let [theirs, ours] = [&it.pacemaker, &it.systole].map(|calls| {
+                let mut calls = words(calls.as_deref());
+                calls.retain(|call| {
+                    !["probe", "monitor"].iter().any(|it| call.starts_with(it))
+                        && !["-stop", "-demote"].iter().any(|it| call.ends_with(it))
+                });
+                without_repeats(calls)
+            });
+            let is_pair = context
+                .earlier
+                .first()
+                .is_some_and(|[_, it]| !it.contains_key(&Key::new(Kind::Node, "host3")));
+            is_pair && context.has_fencing() && it.key.kind == Kind::Calls && theirs == ours
+        },
+    },
+    Accepted {
         topic: "Second copy found by a cleanup",
         names: &[],
         applies: |it, context| {

@@ -11,7 +11,7 @@ use super::causes;
 use super::facts::{Facts, Key, Kind};
 use super::nodes::{PATH, Stack};
 use super::sequence::{Event, HOSTS, Sequence, Step};
-use super::side::{Request, Response};
+use super::side::{PAIR_VARIABLE, Request, Response};
 use super::{SCENARIO, SIDE_VARIABLE};
 
 /// A fact on which the stacks disagree. `None` means that a stack does not have the fact.
@@ -68,13 +68,14 @@ struct SideProcess {
 }
 
 impl SideProcess {
-    fn spawn(stack: Stack, program: &Path) -> Self {
+    fn spawn(stack: Stack, program: &Path, is_pair: bool) -> Self {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.env_clear().env("PATH", PATH);
         // Agents must inherit what the operator has set for the daemon.
         command.env("SITE_SETTING", "inherited");
         command.env(crate::runner::SCENARIO, SCENARIO);
         command.env("PCMK_logfacility", "none");
+        command.envs(is_pair.then_some((PAIR_VARIABLE, "1")));
         command.env(SIDE_VARIABLE, format!("{stack:?} {}", program.display()));
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
@@ -115,7 +116,7 @@ fn request_both(sides: &mut [SideProcess; 2], request: &Request) -> Result<[Resp
 /// Fails if a cluster cannot be set up or its process ends.
 pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> Result<Run, String> {
     let stacks = [Stack::Pacemaker, Stack::Systole];
-    let mut sides = stacks.map(|stack| SideProcess::spawn(stack, program));
+    let mut sides = stacks.map(|stack| SideProcess::spawn(stack, program, sequence.is_pair));
     let load = Step {
         event: Event::Command {
             host: HOSTS[0].to_owned(),
@@ -239,7 +240,7 @@ impl Verdict {
             };
             match accepted::find(&difference, &context) {
                 Some(Accepted { topic, .. }) => {
-                    verdict.has_diverged |= key.kind == Kind::Service;
+                    verdict.has_diverged |= key.kind == Kind::Service || *topic == "Failed reload";
                     verdict.accepted.insert(topic);
                 }
                 None => {

@@ -1,14 +1,16 @@
 //! Generates a sequence from a seed.
 //!
 //! The outcome of a step should not depend on timing. Every resource therefore has a different
-//! preference for each node, constraints form no cycle, and at most one node is down at a time.
+//! preference for each node, constraints form no cycle, and either one node is down or all are.
 
 use super::rng::Dice;
-use super::sequence::{Configuration, Event, Fault, HOSTS, Place, Sequence, Step};
+use super::sequence::{Configuration, Event, Fault, Place, Sequence, Step, hosts};
 
 /// Returns the sequence of a seed. Fewer steps give a prefix of the same sequence.
 pub(super) fn generate(seed: u64, steps: usize) -> Sequence {
+    let is_pair = seed.is_multiple_of(3);
     let mut generator = Generator {
+        hosts: hosts(is_pair),
         dice: Dice::new(seed),
         resources: Vec::new(),
         constraints: Vec::new(),
@@ -23,6 +25,7 @@ pub(super) fn generate(seed: u64, steps: usize) -> Sequence {
     }
     generator.steps.truncate(steps);
     Sequence {
+        is_pair,
         configuration,
         steps: generator.steps,
     }
@@ -68,6 +71,7 @@ struct Primitive {
 }
 
 struct Generator {
+    hosts: &'static [&'static str],
     dice: Dice,
     resources: Vec<Resource>,
     /// IDs of the constraints that a step may delete.
@@ -100,7 +104,7 @@ impl Generator {
     }
 
     fn host(&mut self) -> &'static str {
-        self.dice.pick(&HOSTS)
+        self.dice.pick(self.hosts)
     }
 
     /// Draws options. Each row has a name, its probability in percent, and the possible values.
@@ -116,7 +120,7 @@ impl Generator {
 
     fn configuration(&mut self) -> Configuration {
         let mut parts = Configuration::default();
-        self.has_fencing = self.dice.chance(80);
+        self.has_fencing = self.dice.chance(70) || self.hosts.len() == 2;
         let mut properties = self.options(&[
             ("start-failure-is-fatal", 25, &["false"]),
             ("stonith-action", 25, &["off"]),
@@ -134,7 +138,7 @@ impl Generator {
         }
         if self.has_fencing {
             let parameters = [
-                ("pcmk_host_list", HOSTS.join(" ")),
+                ("pcmk_host_list", self.hosts.join(" ")),
                 ("label", "rack".to_owned()),
             ];
             let parameters = attribute_set("instance_attributes", "power", &parameters);
@@ -240,7 +244,7 @@ impl Generator {
 
     /// Returns a different positive score for each host.
     fn ranking(&mut self) -> Vec<(&'static str, usize)> {
-        let mut hosts = HOSTS.to_vec();
+        let mut hosts = self.hosts.to_vec();
         let mut score = 0;
         let mut ranking = Vec::new();
         while !hosts.is_empty() {
@@ -339,20 +343,65 @@ impl Generator {
         }
         let resource = self.dice.one_of(&self.resources);
         match self.dice.below(100) {
-            0..=37 => self.operate_resource(&resource),
-            38..=53 => self.operate_cluster(),
-            54..=65 => self.reconfigure(&resource),
-            66..=87 => self.fail_resource(&resource),
-            _ => {
-                let host = self.host().to_owned();
-                let event = match self.dice.chance(55) {
-                    true => Event::Crash(host),
-                    false => Event::Stop(host),
-                };
-                self.push(event);
-                self.schedule(Event::Return);
-            }
+            0..=31 => self.operate_resource(&resource),
+            32..=45 => self.operate_cluster(),
+            46..=55 => self.reconfigure(&resource),
+            56..=73 => self.fail_resource(&resource),
+            74..=81 => self.fail_minor_action(&resource),
+            _ => self.lose_nodes(),
         }
+    }
+
+    fn lose_nodes(&mut self) {
+        let (host, kind) = (self.host().to_owned(), self.dice.below(12));
+        let maintenance = "crm_attribute --name maintenance-mode";
+        if kind == 11 {
+            self.run_and_undo(
+                format!("{maintenance} --update true"),
+                format!("{maintenance} --delete"),
+            );
+        }
+        let fault = (kind == 0).then(|| Fault {
+            resource: "fencing".into(),
+            action: "any".into(),
+            place: Place::Host(host.clone()),
+            code: 1,
+        });
+        let event = match kind {
+            0..=2 => Event::Crash(host),
+            3..=5 => Event::Partition(host),
+            6 | 7 => Event::Stop(host),
+            8 | 9 => Event::CrashAll,
+            _ => Event::StopAll,
+        };
+        self.steps.push(Step { event, fault });
+        match kind {
+            0..=7 => self.schedule(Event::Return),
+            _ => self.push(Event::Return),
+        }
+    }
+
+    /// Fails a probe, a reload or a notification.
+    fn fail_minor_action(&mut self, resource: &Resource) {
+        let (id, value) = (
+            self.dice.one_of(&resource.primitives).id,
+            self.steps.len() + 1,
+        );
+        let set =
+            |name| format!("--resource {id} --set-parameter {name} --parameter-value {value}");
+        let (action, options) = match self.dice.below(if resource.is_clone() { 5 } else { 2 }) {
+            0 => ("probe", format!("--refresh {}", resource.scope(&id))),
+            1 => ("reload-agent", set("soft")),
+            _ => ("notify", set("value")),
+        };
+        let event = self.command(format!("crm_resource {options}"));
+        let fault = Some(Fault {
+            resource: id,
+            action: action.into(),
+            place: Place::Active,
+            code: 1,
+        });
+        self.steps.push(Step { event, fault });
     }
 
     fn operate_resource(&mut self, resource: &Resource) {

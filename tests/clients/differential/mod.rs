@@ -71,7 +71,7 @@ const SCENARIO: &str = "differential::sequences";
 const SIDE_VARIABLE: &str = "SYSTOLE_DIFF_SIDE";
 
 /// The generated part of the sample: its seed and number of steps.
-const SAMPLE: (u64, usize) = (3, 10);
+const SAMPLE: (u64, usize) = (9, 10);
 
 /// The other part of the sample: steps on which Systole once differed.
 const REGRESSIONS: &str = include_str!("regressions.json");
@@ -175,6 +175,8 @@ struct Report {
     is_failure: bool,
     /// The number of steps that were compared.
     steps: usize,
+    /// The number of steps in the sequence.
+    planned_steps: usize,
     /// The number of agent calls that were compared.
     calls: usize,
     accepted: BTreeSet<&'static str>,
@@ -233,6 +235,7 @@ fn examine(name: &str, sequence: &Sequence, settings: &Settings) -> Report {
         outcome: Outcome::Broken,
         is_failure: true,
         steps: 0,
+        planned_steps: sequence.steps.len(),
         calls: 0,
         accepted: BTreeSet::new(),
         text: String::new(),
@@ -348,9 +351,11 @@ fn conclude(reports: &[Report]) {
         }
     }
     let steps: usize = reports.iter().map(|report| report.steps).sum();
+    let planned: usize = reports.iter().map(|report| report.planned_steps).sum();
+    let share = 100 * steps / planned.max(1);
     let calls: usize = reports.iter().map(|report| report.calls).sum();
     println!(
-        "{} sequences, {steps} steps, {calls} agent calls: {outcomes:?}",
+        "{} sequences, {steps} of {planned} steps compared ({share} %), {calls} agent calls: {outcomes:?}",
         reports.len()
     );
     println!("sequences with accepted differences: {accepted:?}");

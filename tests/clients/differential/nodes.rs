@@ -12,7 +12,7 @@ use systole::cli::links;
 use systole::demo::cluster::Cluster;
 use systole::demo::lab::{CLIENT, Job, Lab, LabConfig, Output};
 
-use super::sequence::HOSTS;
+use super::sequence::{HOSTS, hosts};
 
 /// The `PATH` of daemons and commands.
 pub(super) const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
@@ -55,7 +55,7 @@ pub(super) enum Stack {
 }
 
 /// Installs the recording agents, in this mount namespace only, and boots the hosts.
-pub(super) fn build_lab(program: PathBuf) -> Lab {
+pub(super) fn build_lab(program: PathBuf, is_pair: bool) -> Lab {
     let agents = [
         (
             "/usr/sbin",
@@ -86,7 +86,7 @@ pub(super) fn build_lab(program: PathBuf) -> Lab {
         .unwrap();
     }
     let lab = Lab::build(LabConfig {
-        hosts: 3,
+        hosts: if is_pair { 2 } else { 3 },
         program,
         fence_delay: Duration::from_millis(5),
         service_network: false,
@@ -97,9 +97,10 @@ pub(super) fn build_lab(program: PathBuf) -> Lab {
     lab
 }
 
-/// The three nodes of one cluster.
+/// The nodes of one cluster.
 pub(super) struct Nodes<'a> {
     pub(super) lab: &'a Lab,
+    pub(super) hosts: &'static [&'static str],
     /// Systole's daemons, or `None` if the stack is Pacemaker.
     systole: Option<Cluster<'a>>,
     /// Each host's daemons, in the order in which they are stopped.
@@ -111,11 +112,12 @@ impl<'a> Nodes<'a> {
     pub(super) fn bootstrap(lab: &'a Lab, stack: Stack) -> Self {
         let mut nodes = Self {
             lab,
+            hosts: hosts(lab.names().len() == 2),
             systole: None,
             daemons: BTreeMap::new(),
         };
         if stack == Stack::Pacemaker {
-            for host in HOSTS {
+            for host in nodes.hosts {
                 nodes.configure_pacemaker(host);
                 nodes.prepare_pacemaker(host);
                 nodes.start(host);
@@ -126,8 +128,11 @@ impl<'a> Nodes<'a> {
         // A slow profile, so that a busy machine is not mistaken for a node failure.
         let cluster = Cluster::bootstrap(lab, Some("wan")).unwrap();
         cluster.await_level(60_000).unwrap();
-        let daemons = HOSTS.map(|host| (host, vec![cluster.daemon(host).unwrap()]));
-        nodes.daemons = daemons.into();
+        let daemons = nodes
+            .hosts
+            .iter()
+            .map(|host| (*host, vec![cluster.daemon(host).unwrap()]));
+        nodes.daemons = daemons.collect();
         nodes.systole = Some(cluster);
         let output = nodes.sh(
             HOSTS[0],
@@ -138,7 +143,7 @@ impl<'a> Nodes<'a> {
     }
 
     fn configure_pacemaker(&self, host: &str) {
-        let members = HOSTS.iter().zip(1..).map(|(name, id)| {
+        let members = self.hosts.iter().zip(1..).map(|(name, id)| {
             let address = self.lab.ip(name);
             format!("node {{\nname: {name}\nnodeid: {id}\nring0_addr: {address}\n}}\n")
         });
@@ -146,7 +151,8 @@ impl<'a> Nodes<'a> {
             "totem {{\nversion: 2\ncluster_name: demo\ntransport: udpu\ntoken: 5000\n}}\n\
              system {{\nsched_rr: no\nmove_to_root_cgroup: no\n}}\n\
              logging {{\nto_syslog: no\n}}\n\
-             quorum {{\nprovider: corosync_votequorum\n}}\nnodelist {{\n{}}}\n",
+             quorum {{\nprovider: corosync_votequorum\ntwo_node: {}\n}}\nnodelist {{\n{}}}\n",
+            u8::from(self.hosts.len() == 2),
             members.collect::<String>()
         );
         let cib = format!(
@@ -165,8 +171,24 @@ impl<'a> Nodes<'a> {
         assert_eq!(output.code, 0, "{}", output.err);
     }
 
-    /// Boots a host if it is off, and starts its cluster software.
+    fn isolation_marker(&self, host: &str) -> PathBuf {
+        self.lab.dir().join(format!("isolated.{host}"))
+    }
+
+    pub(super) fn isolate(&self, host: &str) {
+        fs::write(self.isolation_marker(host), "").unwrap();
+        self.lab.cut(host).unwrap();
+    }
+
+    pub(super) fn is_isolated(&self, host: &str) -> bool {
+        self.isolation_marker(host).exists()
+    }
+
+    /// Boots or reconnects a host, and starts its cluster software.
     pub(super) fn start(&mut self, host: &'static str) {
+        if fs::remove_file(self.isolation_marker(host)).is_ok() && self.lab.is_on(host) {
+            return self.lab.heal(host).unwrap();
+        }
         if !self.lab.is_on(host) {
             self.lab.boot(host).unwrap();
             if self.systole.is_none() {
@@ -199,14 +221,19 @@ impl<'a> Nodes<'a> {
         true
     }
 
-    /// Returns the hosts whose cluster software is running.
+    /// Returns the hosts whose cluster software is running, and that are not cut off.
     pub(super) fn running(&self) -> Vec<&'static str> {
         let runs = |host: &&str| {
             self.daemons[host]
                 .iter()
                 .all(|job| self.lab.is_running(job))
         };
-        HOSTS.into_iter().filter(runs).collect()
+        self.hosts
+            .iter()
+            .copied()
+            .filter(runs)
+            .filter(|it| !self.is_isolated(it))
+            .collect()
     }
 
     /// Runs a shell command with this stack's tools. The exit code is -1 if the host lost power or

@@ -7,9 +7,17 @@ use serde::{Deserialize, Serialize};
 /// The cluster's nodes.
 pub(super) const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
 
+/// Returns the nodes of a pair, or all three.
+pub(super) fn hosts(is_pair: bool) -> &'static [&'static str] {
+    &HOSTS[..HOSTS.len() - usize::from(is_pair)]
+}
+
 /// The input of one comparison. It is saved as JSON for `DIFF_REPLAY`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Sequence {
+    /// Whether the cluster has two nodes, in two-node mode.
+    #[serde(default)]
+    pub(super) is_pair: bool,
     pub(super) configuration: Configuration,
     pub(super) steps: Vec<Step>,
 }
@@ -75,7 +83,13 @@ pub(super) enum Event {
     Crash(String),
     /// Shuts down a host's cluster software, unless a node is already down.
     Stop(String),
-    /// Starts all nodes that are down.
+    /// Cuts a host off from the others and from the fence device, unless a node is already down.
+    Partition(String),
+    /// Shuts down all nodes in turn.
+    StopAll,
+    /// Cuts the power of all hosts.
+    CrashAll,
+    /// Starts all nodes that are down, and ends a partition.
     Return,
 }
 
@@ -118,6 +132,9 @@ impl fmt::Display for Step {
             } => write!(f, "the monitor of {resource} returns {code} {place}"),
             Event::Crash(host) => write!(f, "{host} crashes"),
             Event::Stop(host) => write!(f, "{host} shuts down"),
+            Event::Partition(host) => write!(f, "{host} is cut off"),
+            Event::StopAll => f.write_str("all nodes shut down"),
+            Event::CrashAll => f.write_str("all nodes crash"),
             Event::Return => f.write_str("all nodes return"),
         }?;
         self.fault.iter().try_for_each(|fault| {

@@ -31,6 +31,9 @@ const QUIET: Duration = Duration::from_millis(FAST_INTERVAL_MS + 300);
 const RUN_SCHEDULER: &str = "cibadmin --create --scope crm_config --xml-text \
     '<cluster_property_set id=\"recheck\"/>' && cibadmin --delete --xpath '//*[@id=\"recheck\"]'";
 
+/// This variable gives a side two nodes.
+pub(super) const PAIR_VARIABLE: &str = "SYSTOLE_DIFF_PAIR";
+
 /// A request to a side.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
@@ -56,7 +59,8 @@ pub(super) struct Response {
 
 /// Starts a cluster and serves requests until standard input is closed.
 pub(super) fn serve(stack: Stack, program: PathBuf) {
-    let lab = nodes::build_lab(program);
+    let lab = nodes::build_lab(program, std::env::var_os(PAIR_VARIABLE).is_some());
+    let mut lacks_two_node_mode = stack == Stack::Systole && lab.names().len() == 2;
     let journal = Journal::create(&lab.dir().join("journal"));
     let mut side = Side {
         stack,
@@ -74,6 +78,12 @@ pub(super) fn serve(stack: Stack, program: PathBuf) {
         let response = match serde_json::from_str(&line.unwrap()).unwrap() {
             Request::Step(step) => {
                 side.execute(&step);
+                // The first step has added the fence device.
+                if std::mem::take(&mut lacks_two_node_mode) {
+                    side.wait_for_rest(Duration::ZERO);
+                    let output = side.nodes.sh(HOSTS[0], "crm cluster two-node on");
+                    assert_eq!(output.code, 0, "{}", output.err);
+                }
                 side.observe(QUIET)
             }
             Request::Recheck => side.observe(QUIET * 2),
@@ -110,10 +120,11 @@ impl Side<'_> {
         self.old_inputs = self.scheduler_inputs();
         (self.exit, self.output) = (None, String::new());
         let running = self.nodes.running();
-        let all_run = running.len() == HOSTS.len();
+        let all_run = running.len() == self.nodes.hosts.len();
         // A failed stop causes fencing, which must not cost the quorum.
         self.arm((step.fault.as_ref()).filter(|fault| all_run || fault.action != "stop"));
         match &step.event {
+            Event::Command { .. } if running.is_empty() => {}
             Event::Command { host, line } => {
                 let host = running.iter().find(|it| *it == host).unwrap_or(&running[0]);
                 let output = self.nodes.sh(host, line);
@@ -137,9 +148,33 @@ impl Side<'_> {
                 let has_ended = self.nodes.stop(host);
                 self.exit = Some(if has_ended { "shut down" } else { "hangs" }.to_owned());
             }
-            Event::Crash(_) | Event::Stop(_) => {}
+            Event::Partition(host) if all_run => self.nodes.isolate(host),
+            Event::CrashAll if all_run => running
+                .iter()
+                .for_each(|host| self.nodes.lab.crash(host).unwrap()),
+            Event::StopAll if all_run => {
+                let mut hanging = Vec::new();
+                for host in running.into_iter().rev() {
+                    if !self.nodes.stop(host) {
+                        hanging.push(host);
+                    }
+                    self.wait_for_agents(QUIET, Instant::now() + REST_LIMIT);
+                }
+                self.exit = Some(format!("hanging: {hanging:?}"));
+            }
+            Event::Crash(_)
+            | Event::Stop(_)
+            | Event::Partition(_)
+            | Event::CrashAll
+            | Event::StopAll => {}
             Event::Return => {
-                for host in HOSTS.into_iter().filter(|host| !running.contains(host)) {
+                for host in self
+                    .nodes
+                    .hosts
+                    .iter()
+                    .copied()
+                    .filter(|host| !running.contains(host))
+                {
                     self.nodes.start(host);
                 }
             }
@@ -228,6 +263,13 @@ impl Side<'_> {
         while Instant::now() < deadline {
             self.wait_for_agents(PAUSE, deadline);
             let running = self.nodes.running();
+            if running.is_empty() {
+                self.members.clear();
+                let sections = ["resources", "constraints"].map(Element::new);
+                let empty = Element::new("cib")
+                    .with_child(Element::new("configuration").with_children(sections));
+                return Some((empty, self.journal.calls.len()));
+            }
             if self.members != running {
                 if !self.cib().is_some_and(|cib| shows_members(&cib, &running)) {
                     self.wait_for_agents(PAUSE * 2, deadline);
@@ -265,10 +307,31 @@ impl Side<'_> {
             facts::add_order(&mut facts, calls, cib);
             facts::add_cib(&mut facts, cib);
         }
+        // How much a node stops between its loss of quorum and its fencing is a race.
+        for host in self
+            .nodes
+            .hosts
+            .iter()
+            .filter(|it| self.nodes.is_isolated(it) && !self.nodes.lab.is_on(it))
+        {
+            facts.retain(|key, _| match key.kind {
+                Kind::Calls | Kind::Environment => {
+                    !key.subject.ends_with(host) || key.subject.starts_with("fencing")
+                }
+                Kind::Order => !calls.iter().any(|it| it.resource == "fencing"),
+                _ => true,
+            });
+        }
         facts.insert(Key::new(Kind::Rest, ""), rest.is_some().to_string());
         facts.extend((self.exit.clone()).map(|exit| (Key::new(Kind::Exit, ""), exit)));
         let running = self.nodes.running();
-        for host in HOSTS.into_iter().filter(|host| self.nodes.lab.is_on(host)) {
+        for host in self
+            .nodes
+            .hosts
+            .iter()
+            .copied()
+            .filter(|host| self.nodes.lab.is_on(host))
+        {
             let state = if running.contains(&host) {
                 "running"
             } else {
@@ -325,7 +388,7 @@ impl Side<'_> {
         fs::create_dir_all(directory).unwrap();
         let copy = |from: &Path, name: &str| drop(fs::copy(from, directory.join(name)));
         copy(&lab.dir().join("journal"), "journal");
-        for host in HOSTS {
+        for host in self.nodes.hosts {
             copy(&lab.log(host, "daemon"), &format!("{host}.log"));
             let log = lab.disk(host).join("log/pacemaker/pacemaker.log");
             copy(&log, &format!("{host}.pacemaker.log"));
