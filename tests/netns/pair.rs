@@ -15,6 +15,10 @@ use crate::cluster::lab_of;
 use crate::vrrp::{has_partner, keepalived, shell};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "pair::address_returns_to_a_recreated_interface",
+        recreated_interface,
+    ),
     ("pair::replaces_keepalived", replaces_keepalived),
     ("pair::restores_keepalived", restores_keepalived),
     ("pair::survives_either_host", survives_either_host),
@@ -414,6 +418,23 @@ fn needs_no_daemon() {
         "sed '$d' FILE > /run/part && echo include /run/part > FILE && systole keepalived",
     );
     pair.await_master("host1");
+}
+
+fn recreated_interface() {
+    let lab = lab_of(2, false);
+    let pair = Pair::start(&lab);
+    let create = "ip link add side up type veth peer name far && ip link set far up";
+    let edit = r"sed -i 's/version 3/&\nvirtual_ipaddress_excluded {\n10.9.0.1 dev side\n}/' FILE";
+    for line in [
+        format!("{create} && {edit} && systole keepalived --reload"),
+        format!("ip link delete side && sleep 1 && {create}"),
+    ] {
+        pair.succeeds("host1", &line);
+        pair.wait(&line, || {
+            pair.succeeds("host1", "ip address show side")
+                .contains("10.9.0.1")
+        });
+    }
 }
 
 fn reloads_in_place() {

@@ -52,7 +52,10 @@ impl<O: SpeakerOwner> Speaker<O> {
             let stays = self.param.source == Some(from)
                 || is_tolerated
                 || snapshot.addresses.iter().any(|local| local.ip == from);
+            // An interface that was created again has another index.
+            let exists = |index| snapshot.links.iter().any(|it| it.index == index);
             interface.link.index == link.index
+                && interface.addresses.iter().all(|(index, _)| exists(*index))
                 && interface.link.mac == link.mac
                 && interface.macvlan == macvlan.map(|it| it.index)
                 && stays
