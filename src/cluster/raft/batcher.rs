@@ -58,7 +58,7 @@ pub(super) async fn run(
                 .metrics()
                 .borrow()
                 .current_leader
-                .filter(|id| *id != me);
+                .filter(|id| ![me, super::override_marker::NO_MEMBER].contains(id));
             respond_to_all(done, || SubmitResult::NotLeader(hint));
             continue;
         }

@@ -636,6 +636,7 @@ impl Inner {
         reported
             .map(|(_, leader)| leader)
             .or(metrics.current_leader)
+            .filter(|id| *id != super::override_marker::NO_MEMBER)
     }
 
     /// Submits a write to the local openraft instance.

@@ -2,6 +2,12 @@
 
 use std::path::Path;
 
+use crate::terms::NodeId;
+
+/// The leader of the term that an override begins with. A member would take a vote in its name for
+/// its own election, and lead with its old log.
+pub(super) const NO_MEMBER: NodeId = NodeId(0);
+
 /// Exists in the data directory from the confirmation until all voters vote again.
 pub(super) const MARKER_FILE: &str = "raft.override";
 

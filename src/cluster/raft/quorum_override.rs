@@ -16,7 +16,7 @@ use super::cluster_level::has_lifecycle;
 use super::dedup::Dedup;
 use super::handle::{Inner, Raft};
 use super::membership::MembershipStep;
-use super::override_marker::{MARKER_FILE, Override};
+use super::override_marker::{MARKER_FILE, NO_MEMBER, Override};
 use super::snapshot;
 use super::state::{State, voting_members};
 use super::store::disk_error;
@@ -226,10 +226,7 @@ impl Inner {
         dedup: &Dedup,
         voters: BTreeSet<NodeId>,
     ) -> Result<(), Error> {
-        let Some(&sender) = state.members.keys().find(|id| **id != self.me) else {
-            return Ok(());
-        };
-        let id = LogId::new(CommittedLeaderId::new(position, sender), position);
+        let id = LogId::new(CommittedLeaderId::new(position, NO_MEMBER), position);
         let nodes = BTreeMap::from_iter(state.members.keys().map(|id| (*id, EmptyNode {})));
         let snapshot = openraft::storage::Snapshot {
             meta: SnapshotMeta {
@@ -244,7 +241,7 @@ impl Inner {
         };
         let installed = self
             .core()
-            .install_full_snapshot(Vote::new_committed(position, sender), snapshot)
+            .install_full_snapshot(Vote::new_committed(position, NO_MEMBER), snapshot)
             .await;
         installed
             .map(drop)

@@ -291,6 +291,7 @@ impl Inner {
         let now = Leadership {
             term,
             leader: leader
+                .filter(|id| *id != super::override_marker::NO_MEMBER)
                 .filter(|id| (*id == self.me || !is_overdue) && self.two_node.is_raft_enabled()),
             mine: leader == Some(self.me)
                 && self.two_node.is_raft_enabled()
