@@ -13,6 +13,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         others_rejoin,
     ),
     ("last_node::override_ends_with_a_reboot", ends_with_a_reboot),
+    (
+        "last_node::lease_proves_nothing_after_a_superseded_majority",
+        superseded_owner,
+    ),
 ];
 
 const APP: &str = "primitive app ocf:systole:logged params log=LOG op monitor interval=2s\n\
@@ -126,7 +130,50 @@ fn ends_with_a_reboot() {
     // They know nothing of the override.
     boot(&lab, &it.cluster, &OTHERS);
     expect(&it, &[2, 1, 2]);
+    // The first of the other members must not take the override's term for its own.
+    if it.cluster.leader("host2").as_deref() != Some("host2") {
+        it.cluster
+            .crm("host3", &["cluster", "step-down", "host2"])
+            .unwrap();
+    }
     boot(&lab, &it.cluster, &["host1"]);
     await_reunion(&it);
     expect(&it, &[2, 1, 2]);
+}
+
+fn superseded_owner() {
+    let lab = lab_of(3, false);
+    let it = Logged::start(
+        &lab,
+        &[
+            NO_FENCING,
+            APP,
+            "location next app 50: host1\nproperty dc-deadtime=2s\n",
+        ],
+        &["start app host2"],
+    );
+    it.cluster.await_level(30_000).unwrap();
+    OTHERS.iter().for_each(|host| lab.crash(host).unwrap());
+    continue_on_host1(&it);
+    lab.crash("host1").unwrap();
+    boot(&lab, &it.cluster, &OTHERS);
+    expect(&it, &[2, 1, 2]);
+    // For all that the others know, it is cut off and takes long to stop.
+    lab.crash("host2").unwrap();
+    boot(&lab, &it.cluster, &["host1"]);
+    let is_blocked = || {
+        ["host1", "host3"].iter().any(|host| {
+            std::fs::read_to_string(lab.log(host, "daemon"))
+                .unwrap()
+                .contains("crm node clearstate host2")
+        })
+    };
+    it.cluster
+        .wait("the end of the lease", 60_000, is_blocked)
+        .unwrap();
+    expect(&it, &[2, 1, 2]);
+    it.cluster
+        .crm("host1", &["--force", "node", "clearstate", "host2"])
+        .unwrap();
+    expect(&it, &[2, 1, 2, 1]);
 }

@@ -121,13 +121,16 @@ pub fn watched_sbd_disks(state: &Element) -> Option<(u64, Disks)> {
 }
 
 /// Returns how the loss of one node is proven. A lease proves nothing if the node did not promise
-/// to stop its resources.
+/// to stop its resources, or if it has been up and a quorum override has discarded its stop budgets.
 pub(super) fn node_loss_proof(
     proof: LossProof,
     expiry_policy: Option<LeaseExpiryPolicy>,
+    state: Option<&Element>,
 ) -> LossProof {
+    let is_unknown =
+        state.is_some_and(|it| crate::lifecycle::is_awaited(it) && !it.has("incarnation"));
     match proof {
-        LossProof::Lease if expiry_policy.is_some_and(|policy| !policy.lets_go) => {
+        LossProof::Lease if expiry_policy.is_some_and(|policy| !policy.lets_go || is_unknown) => {
             LossProof::Nothing
         }
         proof => proof,

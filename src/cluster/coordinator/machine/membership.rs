@@ -180,7 +180,7 @@ impl CoordinatorMachine {
             return;
         }
         let state = join::state_of(&self.cib, id);
-        let proof = join::node_loss_proof(self.loss_proof(), self.expiry_policy_of(id));
+        let proof = join::node_loss_proof(self.loss_proof(), self.expiry_policy_of(id), state);
         match peer {
             PeerLiveness::Alive { .. } if before == Some(peer) => {}
             PeerLiveness::Alive { incarnation } => {
@@ -197,6 +197,15 @@ impl CoordinatorMachine {
             PeerLiveness::Silent { .. } | PeerLiveness::Expired => {
                 let proven = peer == PeerLiveness::Expired && proof == LossProof::Lease
                     || state.is_some_and(|s| s.get("expected") == Some("down"));
+                if peer == PeerLiveness::Expired
+                    && before != Some(peer)
+                    && !proven
+                    && proof == LossProof::Nothing
+                {
+                    effects.push(Effect::Say(format!(
+                        "{name} may still run resources: if it is off, run `crm node clearstate {name}`"
+                    )));
+                }
                 // Fail the node's actions only if its lease has expired, its loss is proven, or it
                 // is going to be fenced. Otherwise the node may still return a result.
                 if proven || peer == PeerLiveness::Expired || proof == LossProof::Fencing {
@@ -388,7 +397,7 @@ impl CoordinatorMachine {
             }
             let state = join::state_of(&cib, id);
             let expiry_policy = self.expiry_policy_of(id);
-            let proof = join::node_loss_proof(cluster_proof, expiry_policy);
+            let proof = join::node_loss_proof(cluster_proof, expiry_policy, state);
             let desired = join::desired_membership(peer, state, proof, grace_elapsed);
             // The fencing may lock the node out, which the CIB shows only after the write.
             if self.is_writing_membership(id)
