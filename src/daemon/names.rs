@@ -13,8 +13,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 const RESPONSE_DELAY: Duration = Duration::from_millis(300);
 const GUARD_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Stores new names in `node.toml`. Returns once this node's has changed.
-pub(super) async fn await_rename(raft: Raft, paths: Paths, config: Arc<NodeConfig>) {
+/// Stores new names in `node.toml`. Returns once this node's has changed, and a new daemon could
+/// rejoin.
+pub(super) async fn await_rename(
+    raft: Raft,
+    presence: crate::presence::Handle,
+    paths: Paths,
+    config: Arc<NodeConfig>,
+) {
     let names = |state: &State| {
         Some((
             state.name.clone(),
@@ -42,6 +48,10 @@ pub(super) async fn await_rename(raft: Raft, paths: Paths, config: Arc<NodeConfi
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
+    }
+    while let Err(error) = crate::progress::check_restart(&raft, &presence).await {
+        tracing::error!(%error, "this node keeps its old name until a new daemon could rejoin: {error}");
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 

@@ -459,7 +459,12 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let duplicate = super::duplicate::await_report(paths.clone(), presence.clone(), startup.boot);
-    let renamed = super::names::await_rename(raft.clone(), paths.clone(), Arc::clone(&config));
+    let renamed = super::names::await_rename(
+        raft.clone(),
+        presence.clone(),
+        paths.clone(),
+        Arc::clone(&config),
+    );
     let is_idle = || executor.status().active.is_empty() && !raft.local().owns_resources(me);
     let failure = tokio::select! {
         _ = terminate.recv() => None,
