@@ -321,6 +321,7 @@ fn dispatch() -> ExitCode {
         .map(|arg| arg.to_string_lossy().into_owned())
         .collect();
     let entry_points = [
+        systole_host::process::agent_script::called_as,
         systole_cli::cmd::pair::called_as,
         vip::called_as,
         run_virtual_server_agent,

@@ -7,6 +7,7 @@
 //! is drained. They leave daemons that hold the pipe open, so a run ends when the *child* exits,
 //! not at EOF.
 
+pub mod agent_script;
 mod control_group;
 pub mod fifo;
 mod launcher;
@@ -240,11 +241,18 @@ pub(crate) async fn run_with_grace(
 
 /// Splits a command line at whitespace outside quotes. No shell is involved.
 pub(crate) fn split_quoted(text: &str) -> Option<Vec<String>> {
+    split_escaped(text, None)
+}
+
+/// Like [`split_quoted`]. Outside quotes, `escape` makes the next character an ordinary one.
+fn split_escaped(text: &str, escape: Option<char>) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut current: Option<String> = None;
     let mut quote = None;
-    for c in text.chars() {
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
         match quote {
+            None if Some(c) == escape => current.get_or_insert_default().extend(chars.next()),
             Some(mark) if c == mark => quote = None,
             None if c == '"' || c == '\'' => {
                 quote = Some(c);

@@ -27,7 +27,8 @@ impl Lab {
     fn new() -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let root = dir.path();
-        systole::agents::install(&root.join("own"), Path::new("/bin/true")).expect("writable");
+        systole::agents::install(&root.join("own"), Path::new(env!("CARGO_BIN_EXE_systole")))
+            .expect("writable");
         for sub in ["tools", "rsctmp", "data"] {
             std::fs::create_dir(root.join(sub)).expect("writable");
         }

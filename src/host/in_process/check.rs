@@ -6,12 +6,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::time::Duration;
 
 use crate::ocf;
-use crate::process::{self, CapturedOutput, ProcessExit, ProcessOutput, ProcessSpec};
-
-/// Time from SIGTERM to SIGKILL, as in the agent.
-const GRACE: Duration = Duration::from_secs(1);
-/// The exit status of timeout(1), which the agent expects.
-const TIMED_OUT: i32 = 124;
+use crate::process::script::{self, GRACE, Output};
+use crate::process::{self, CapturedOutput, ProcessExit, ProcessOutput, ProcessSpec, agent_script};
 
 /// Runs an action of the agent like `process::run`. `read_attribute` returns a local node attribute.
 pub async fn run<F: Future<Output = Option<String>>>(
@@ -20,16 +16,14 @@ pub async fn run<F: Future<Output = Option<String>>>(
     stop: impl Future<Output = ()>,
 ) -> ProcessOutput {
     let mut stop = std::pin::pin!(stop);
-    let Some((check, command)) = Check::parse(&spec).and_then(|it| Some((it, it.command()?)))
-    else {
+    let Some(check) = Check::parse(&spec) else {
         return process::run(spec, stop).await;
     };
-    let output = process::run_with_grace(command, Some(GRACE), &mut stop).await;
-    let status = match output.how {
-        ProcessExit::Exited(status) => status,
-        ProcessExit::Signaled(signal) => 128 + signal,
-        ProcessExit::TimedOut => TIMED_OUT,
-        ProcessExit::Stopped | ProcessExit::CannotExec(..) => return output,
+    let Some(output) = check.run_command(&mut stop).await else {
+        return process::run(spec, stop).await;
+    };
+    let Some(status) = agent_script::shell_status(&output.how) else {
+        return output;
     };
     let stdout = output.stdout.text().replace('\0', "");
     let line = stdout.lines().next().unwrap_or_default();
@@ -97,37 +91,27 @@ impl<'a> Check<'a> {
             .map_or_else(|| format!("check-{resource}"), str::to_owned)
     }
 
-    /// Prepares the user's command. Returns `None` for the rare forms that are left to the agent.
-    fn command(self) -> Option<ProcessSpec> {
-        let text = self.param("command")?;
+    /// Runs the user's command. Returns `None` for the rare cases that are left to the agent.
+    async fn run_command(self, stop: impl Future<Output = ()>) -> Option<ProcessOutput> {
         let limit =
             Duration::try_from_secs_f64(self.param("limit").unwrap_or("10").parse().ok()?).ok()?;
-        let needs_xargs = text.contains(|c: char| c == '\\' || (c.is_whitespace() && c != ' '));
         let ends_in_time = !limit.is_zero() && limit < self.spec.timeout?.saturating_sub(GRACE);
-        if text.starts_with('<') || needs_xargs || !ends_in_time {
+        // The lookup of a user may block.
+        let needs_lookup = self.param("user").is_some() && !rustix::process::geteuid().is_root();
+        if !ends_in_time || needs_lookup {
             return None;
         }
-        let words = process::split_quoted(text).filter(|it| !it.is_empty())?;
-        // The shell and chroot replace themselves, so `pgrep -f` finds no wrapper.
-        let mut spec = ProcessSpec::new("/bin/sh").timeout(limit).arg("-c");
-        spec = match self.is_numeric {
-            true => spec.arg(r#"exec "$@" 2>/dev/null"#).arg("sh"),
-            false => spec
-                .arg(r#"exec >>"$1" 2>&1; shift; exec "$@""#)
-                .arg("sh")
-                .arg(self.empty_output_file()?),
-        };
-        match self.param("user") {
-            Some(_) if !rustix::process::geteuid().is_root() => return None,
-            None | Some("root") => {}
-            Some(user) => spec.args.extend(
-                ["chroot", &format!("--userspec={user}"), "--skip-chdir", "/"].map(Into::into),
-            ),
-        }
-        spec.args.extend(words.into_iter().map(Into::into));
+        let words = agent_script::words(self.param("command")?, self.param("user"))?;
+        let mut spec = ProcessSpec::new("").timeout(limit);
         spec.env.clone_from(&self.spec.env);
         spec.register.clone_from(&self.spec.register);
-        Some(spec)
+        let file = self.empty_output_file()?;
+        let output = if self.is_numeric {
+            Output::Captured
+        } else {
+            Output::File(&file)
+        };
+        Some(script::execute(&words, spec, output, stop).await)
     }
 
     /// Output goes to a file, because a closed pipe would kill a service that the command has restarted.

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::ocf::Env;
 use crate::process::script::Script;
-use crate::process::split_quoted;
 
 /// The whole configuration.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -93,11 +92,7 @@ pub struct Command {
 
 impl Command {
     pub(super) fn script(&self) -> Script {
-        let words = match self.line.starts_with('<') {
-            // A common test of a port: `</dev/tcp/HOST/PORT`.
-            true => vec!["bash".into(), "-c".into(), self.line.clone()],
-            false => split_quoted(&self.line).unwrap_or_default(),
-        };
+        let words = crate::process::script::split(&self.line, None).unwrap_or_default();
         Script {
             words,
             user: self.user.clone(),

@@ -1,16 +1,16 @@
-//! Runs the scripts of a keepalived configuration.
+//! The one runner of users' check and notify scripts: in pairs, load balancers and clusters.
 
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::{ProcessExit, ProcessSpec, nss, run_with_grace, signal_text};
+use super::{ProcessExit, ProcessOutput, ProcessSpec, nss, run_with_grace, signal_text};
 
 /// Searched after the inherited `PATH`.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Time from SIGTERM to SIGKILL.
-const GRACE: Duration = Duration::from_secs(1);
+pub(crate) const GRACE: Duration = Duration::from_secs(1);
 /// How long a notify script holds up the next one.
 const HEAD_START: Duration = Duration::from_secs(2);
 const QUEUE_CAPACITY: usize = 1024;
@@ -18,6 +18,42 @@ const QUEUE_CAPACITY: usize = 1024;
 /// Returns the directories in which programs are searched.
 pub(crate) fn search_path() -> String {
     std::env::var("PATH").map_or_else(|_| PATH.to_owned(), |own| format!("{own}:{PATH}"))
+}
+
+/// Where a script's output goes. A pipe's closing would kill a service that the script has started.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Output<'a> {
+    /// Both streams are appended to this file.
+    File(&'a str),
+    /// Standard output is returned.
+    Captured,
+}
+
+/// Runs a command with the environment, user, time limit and registration of `spec`.
+pub(crate) async fn execute(
+    words: &[String],
+    mut spec: ProcessSpec,
+    output: Output<'_>,
+    stop: impl Future<Output = ()>,
+) -> ProcessOutput {
+    // The shell runs a script without a `#!` line. It replaces itself, so
+    // `pgrep -f` finds no wrapper.
+    let mut args = match output {
+        Output::Captured => vec!["-c", r#"exec "$@" 2>/dev/null"#, "sh"],
+        Output::File(path) => vec!["-c", r#"exec >>"$1" 2>&1; shift; exec "$@""#, "sh", path],
+    };
+    args.extend(words.iter().map(String::as_str));
+    (spec.program, spec.args) = ("/bin/sh".into(), args.into_iter().map(Into::into).collect());
+    run_with_grace(spec, Some(GRACE), stop).await
+}
+
+/// Splits a command line. One that begins with a redirection is a common test of a port,
+/// `</dev/tcp/HOST/PORT`, and needs bash.
+pub(crate) fn split(line: &str, escape: Option<char>) -> Option<Vec<String>> {
+    match line.starts_with('<') {
+        true => Some(vec!["bash".into(), "-c".into(), line.into()]),
+        false => super::split_escaped(line, escape).filter(|it| !it.is_empty()),
+    }
 }
 
 /// A command and who runs it.
@@ -67,15 +103,9 @@ impl Script {
         limit: Option<Duration>,
         stop: impl Future<Output = ()>,
     ) -> Result<i32, String> {
-        let (program, path) = (self.program()?, search_path());
-        // There is no pipe, whose closing would kill a service that the script has started. The shell
-        // also runs a script without a `#!` line.
-        let mut spec = ProcessSpec::new("/bin/sh")
-            .arg("-c")
-            .arg(r#"exec "$@" >/dev/null 2>&1"#)
-            .arg("sh")
-            .arg(program);
-        spec.args.extend(self.words[1..].iter().map(Into::into));
+        let program = self.program()?.display().to_string();
+        let words = [&[program], &self.words[1..]].concat();
+        let mut spec = ProcessSpec::new("");
         // An agent's variables hold passwords, and mark a process as part of its resource.
         let is_private = |name: &str| {
             ["OCF_", "NOTIFY_SOCKET", "SYSTOLE_PAIR_"]
@@ -86,10 +116,8 @@ impl Script {
             .filter(|it| !is_private(&it.0.to_string_lossy()))
             .collect();
         (spec.timeout, spec.run_as) = (limit, self.ids().await?);
-        match run_with_grace(spec.env("PATH", &path), Some(GRACE), stop)
-            .await
-            .how
-        {
+        let (spec, output) = (spec.env("PATH", search_path()), Output::File("/dev/null"));
+        match execute(&words, spec, output, stop).await.how {
             ProcessExit::Exited(status) => Ok(status),
             ProcessExit::Signaled(signal) => {
                 Err(format!("terminated by signal: {}", signal_text(signal)))
