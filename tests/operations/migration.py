@@ -141,7 +141,7 @@ def witness():
     """A pair whose quorum device becomes a witness."""
     device = "device {\nmodel: net\nvotes: 1\nnet {\nhost: host3\ntls: off\nalgorithm: ffsplit\n}\n}"
     pacemaker(2, device, "group all vip app\n")
-    refused = f"! {MIGRATE} 2>/run/errors && grep fence-host2 /run/errors && systemctl is-active pacemaker"
+    refused = f"! {MIGRATE} 2>/run/errors && grep fence-host2 /run/errors && crm_attribute -Gqn maintenance-mode | grep false"
     forth = ["ip route add unreachable 203.0.113.12", refused, "ip route delete 203.0.113.12"]
     there_and_back(2, forth, back=["crm status | grep 'host3 (witness)'"])
 

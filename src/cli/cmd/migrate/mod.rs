@@ -85,7 +85,7 @@ fn run(shell: &mut Shell, args: &MigrateArgs) -> Result<(), Failure> {
         shell.print_line(&format!("{} ...", step.describe(target)))?;
         shell.out.flush()?;
         steps::run(step, &hosts, &mut journal, args.force)
-            .map_err(|it| it.with_hint(advice(step, target)))?;
+            .map_err(|it| it.with_hint(advice(target, steps::hand_back(step, &hosts, &journal))))?;
         journal.remaining.remove(0);
     }
     journal.save()?;
@@ -121,10 +121,10 @@ fn prepare(args: &MigrateArgs) -> Result<Journal, Failure> {
     }
 }
 
-fn advice(step: Step, target: Stack) -> String {
-    let state = match (step, target) {
-        (Step::Start, Stack::Systole) => "Pacemaker still manages the resources",
-        _ => "the resources keep running, but are not monitored or recovered",
+fn advice(target: Stack, source_manages: bool) -> String {
+    let state = match source_manages {
+        true => format!("{:?} still manages the resources", target.other()),
+        false => "the resources keep running, but are not monitored or recovered".to_owned(),
     };
     let back = if target == Stack::Systole {
         ", or go back with `systole migrate --undo`"

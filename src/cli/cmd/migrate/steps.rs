@@ -66,6 +66,32 @@ pub(super) fn run(
     }
 }
 
+/// Lets the source manage the resources again after a step has failed, if it is still whole. The
+/// next attempt pauses it again. Returns whether it manages them.
+pub(super) fn hand_back(failed: Step, hosts: &Hosts, journal: &Journal) -> bool {
+    let resume = journal
+        .target
+        .other()
+        .tool("crm_attribute --name maintenance-mode --update false");
+    // Systole may have given up its watchdog, or never have passed its own checks.
+    let is_ready = || {
+        journal.target == Stack::Systole
+            || journal.sbd.is_empty()
+                && hosts
+                    .cib(Stack::Systole)
+                    .and_then(|it| no_disruption(hosts, Stack::Systole, &it))
+                    .is_ok()
+    };
+    match failed {
+        _ if journal.stays_in_maintenance => false,
+        Step::Start => journal.target == Stack::Systole,
+        Step::Pause | Step::Transfer | Step::Verify if is_ready() => hosts
+            .here(&(require_idle(journal.target) + &resume))
+            .is_ok(),
+        _ => false,
+    }
+}
+
 fn on_all<'a>(
     hosts: &Hosts,
     mut names: impl Iterator<Item = &'a str>,
