@@ -90,7 +90,7 @@ fn backup_is_restored_onto_other_nodes_by_the_manual() {
 /// `tests/netns/upgrade.rs` restores the configuration and secrets of the same file.
 #[test]
 fn history_of_a_released_backup_is_restored() {
-    for release in crate::released::released() {
+    for release in crate::released::stored() {
         let file = release.join("cluster.backup");
         if !file.exists() {
             continue; // The first two releases had no backups.

@@ -103,9 +103,7 @@ fn released_checks() -> Vec<Check> {
 
 #[test]
 fn programs_for_released_libraries_compile() {
-    let Some(programs) = crate::fixtures::shared("released/library") else {
-        return;
-    };
+    let programs = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/library");
     let programs = rust_files(&programs);
     assert!(programs.len() >= 5, "{programs:?}");
     for program in programs {

@@ -1,6 +1,6 @@
 //! Compatibility with released versions: this build opens their data directories, and replaces
 //! their nodes in a rolling upgrade. The released binaries and data directories are in
-//! `shared/released` next to the project.
+//! `tests/released`.
 
 #![expect(
     clippy::disallowed_methods,
@@ -75,7 +75,7 @@ fn state_in(dir: &Path) -> Arc<State> {
 
 #[test]
 fn released_data_directories_open_with_all_their_contents() {
-    for release in released() {
+    for release in super::released::stored() {
         let read = |name: &str| std::fs::read_to_string(release.join("state").join(name));
         let (configuration, log) = (read("configure.crm"), read("log.txt"));
         let (configuration, log) = (

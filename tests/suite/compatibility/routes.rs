@@ -99,9 +99,7 @@ fn list_names(value: &Value, path: &str, names: &mut BTreeSet<String>) {
 /// Clients are generated from the document, so only its prose may change.
 #[test]
 fn openapi_document_contains_that_of_468780e() {
-    let Some(release) = crate::fixtures::shared("released/468780e") else {
-        return;
-    };
+    let release = repository().join("tests/released/468780e");
     let [released, current] = [release, repository().join("src/web/api")].map(|dir| {
         let text = std::fs::read_to_string(dir.join("openapi.json")).expect("readable");
         let (document, mut names) = (text.parse().expect("valid JSON"), BTreeSet::new());
