@@ -168,10 +168,11 @@ fn measure(
 /// wrong counting fails every time.
 fn assert_measured(stage: &Stage<'_>, name: &str, cause: &dyn Fn()) {
     let attempt = || measure(stage, name, &stage.lab.names(), cause);
-    attempt()
-        .or_else(|_| attempt())
-        .or_else(|_| attempt())
-        .unwrap();
+    let again = |why| {
+        crate::fixtures::report_retry(why);
+        attempt()
+    };
+    attempt().or_else(again).or_else(again).unwrap();
 }
 
 fn hosts_except(stage: &Stage<'_>, excluded: &[&str]) -> Vec<String> {
@@ -288,7 +289,8 @@ fn quorum_loss_and_crash() {
             measure(stage, "crash", &observers, &|| lab.crash(&victim).unwrap())
         };
         // Like the other measurements, this one gets three attempts.
-        let crash_again = |_: String| {
+        let crash_again = |why| {
+            crate::fixtures::report_retry(why);
             lab.boot(&victim).unwrap();
             cluster.start_daemon(&victim).unwrap();
             cluster.await_all_online(LIMIT_MS).unwrap();

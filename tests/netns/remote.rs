@@ -287,9 +287,22 @@ fn runs_and_recovers_resources() {
     });
 }
 
+fn await_failed_reconnects(stage: &Stage<'_>) {
+    let failed_everywhere = || {
+        let status = stage.status();
+        MEMBERS
+            .iter()
+            .all(|host| status.contains(&format!("{REMOTE} start on {host}")))
+    };
+    let failed = stage
+        .cluster
+        .wait("all reconnects", 90_000, failed_everywhere);
+    assert!(failed.is_ok(), "{}", stage.status());
+}
+
 fn without_fencing_nothing_runs_twice() {
     on_stage(|stage| {
-        stage.load(false, CONNECTION);
+        stage.load(false, &CONNECTION.replace("timeout=15s", "timeout=4s"));
         stage.await_place("d", REMOTE);
         stage.lab.cut(REMOTE).unwrap();
         let gone = || stage.status().contains("RemoteOFFLINE: [ host4 ]");
@@ -297,8 +310,7 @@ fn without_fencing_nothing_runs_twice() {
             .cluster
             .wait("the remote node offline", 60_000, gone)
             .unwrap();
-        // Wait until reconnecting has failed on all members.
-        std::thread::sleep(Duration::from_secs(50));
+        await_failed_reconnects(stage);
         assert!(
             stage.state("d", REMOTE).exists(),
             "the resource must keep running"
@@ -323,16 +335,7 @@ fn dead_node_is_fenced_once() {
         stage.load(true, &CONNECTION.replace("timeout=15s", "timeout=4s"));
         stage.await_place("d", REMOTE);
         stage.lab.cut(REMOTE).unwrap();
-        let failed_everywhere = || {
-            let status = stage.status();
-            MEMBERS
-                .iter()
-                .all(|host| status.contains(&format!("{REMOTE} start on {host}")))
-        };
-        let failed = stage
-            .cluster
-            .wait("all reconnects", 90_000, failed_everywhere);
-        assert!(failed.is_ok(), "{}", stage.status());
+        await_failed_reconnects(stage);
         stage
             .cluster
             .crm_on_any_host(&["cluster", "wait", "60"])

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// If this variable is `1`, tests that lack their external data are skipped even in CI.
 const WITHOUT_DATA: &str = "SYSTOLE_WITHOUT_EXTERNAL_DATA";
-/// This variable names a file to which every skip is appended.
+/// This variable names a file to which every skip and retry is appended.
 const SKIP_LOG: &str = "SYSTOLE_SKIP_LOG";
 
 /// Whether the tests run in CI, where a missing requirement is a failure.
@@ -20,10 +20,19 @@ pub(crate) fn in_ci() -> bool {
 
 /// Reports a test as skipped, without failing in CI.
 pub(crate) fn skip(why: &str) {
+    report("SKIPPED", why);
+}
+
+/// Reports that a test repeats a failed measurement.
+pub(crate) fn report_retry(why: impl AsRef<str>) {
+    report("RETRIED", why.as_ref());
+}
+
+fn report(label: &str, why: &str) {
     let thread = std::thread::current();
     let line = match thread.name().filter(|name| *name != "main") {
-        Some(test) => format!("SKIPPED: {test}: {why}\n"),
-        None => format!("SKIPPED: {why}\n"),
+        Some(test) => format!("{label}: {test}: {why}\n"),
+        None => format!("{label}: {why}\n"),
     };
     // Avoid `eprintln!`, whose output the test harness hides if the test passes.
     let _ = std::io::stderr().write_all(line.as_bytes());

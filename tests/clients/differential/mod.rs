@@ -248,6 +248,9 @@ fn examine(name: &str, sequence: &Sequence, settings: &Settings) -> Report {
         }
     };
     let open = unexplained(&runs);
+    if settings.is_sample && runs.len() > 1 {
+        crate::fixtures::report_retry(format!("{name} needed {} runs", runs.len()));
+    }
     let constant = open.iter().find(|it| is_constant(it, &runs));
     let longest = runs.iter().max_by_key(|run| run.facts.len()).unwrap();
     report.steps = longest.facts.len().saturating_sub(1);
