@@ -520,15 +520,18 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         shutdown_handle.set_wait_reason(reason);
     })
     .await;
+    // Without the record, the peer would treat the exit like a fencing, and drop shutdown locks.
+    let is_idle = executor.status().active.is_empty();
+    let is_recorded = outcome == stop::ShutdownOutcome::Clean
+        && (!is_idle || stop::has_shutdown_request(&raft.local().cib, me))
+        && stop::await_recorded_exit(&raft, me).await;
     if raft.leadership().borrow().mine
         && raft.local().members.len() > 1
         && let Err(e) = raft.step_down(None).await
     {
         tracing::info!(error = %e, "no other node took over leadership: {e}");
     }
-    if outcome == stop::ShutdownOutcome::Clean
-        && (executor.status().active.is_empty() || stop::await_recorded_exit(&raft, me).await)
-    {
+    if outcome == stop::ShutdownOutcome::Clean && (is_idle || is_recorded) {
         raft.leave().await;
     }
     raft.shutdown().await;

@@ -206,6 +206,7 @@ fn graceful_shutdown_causes_no_fencing() {
         let shots = stage.lab.switch_log();
         assert!(shots.iter().all(|(at, _)| *at < begun_us), "{shots:?}");
         assert!(stage.lab.is_on(&leaves));
+        assert_eq!(crate::lifecycle::count_in_logs(stage, "has been fenced"), 0);
         stage.cluster.start_daemon(&leaves).unwrap();
         together(stage);
         stage.never_twice();

@@ -157,6 +157,9 @@ impl Side<'_> {
                 for host in running.into_iter().rev() {
                     if !self.nodes.stop(host) {
                         hanging.push(host);
+                    } else if self.nodes.running().len() + 1 == self.nodes.hosts.len() {
+                        // Otherwise the next shutdown races with the recovery.
+                        self.wait_for_rest(PAUSE);
                     }
                     self.wait_for_agents(QUIET, Instant::now() + REST_LIMIT);
                 }

@@ -382,6 +382,7 @@ fn two_node_peer_loss_is_reported_to_coordinator_once() {
     let fenced_event = "coordinator: FencedOutside".to_owned();
     let emitted = node.effects_of(Event::CaughtUp(Term(4)));
     position_of(&emitted, &fenced_event);
+    position_of(&emitted, "coordinator: Peer(NodeId(2), Suspect");
     node.step(leadership_event(5));
     let emitted = node.effects_of(Event::CaughtUp(Term(5)));
     position_of(&emitted, "coordinator: Leader(Term(5))");

@@ -116,18 +116,28 @@ impl Machine {
         let is_down = states
             .filter(|s| s.is("node_state") && s.id() == Some(loss.peer.to_string().as_str()))
             .any(|s| s.get("expected") == Some("down"));
-        if is_down {
-            return; // The CIB already records the peer as down.
-        }
         // A shutdown notice gives up a vote, and proves nothing about resources that no shutdown
         // stops. The policy then treats the peer like any lost node.
-        if loss.by == PeerDownProof::Left.actor()
+        if !is_down
+            && loss.by == PeerDownProof::Left.actor()
             && two_node::owns_unmanaged_resource(&self.cib, loss.peer)
         {
             return;
         }
-        let (target, by) = (member.name.clone(), loss.by.clone());
-        let event = coordinator::Event::FencedOutside { target, by };
-        effects.push(Effect::Coordinator(event));
+        if !is_down {
+            let (target, by) = (member.name.clone(), loss.by.clone());
+            effects.push(Effect::Coordinator(coordinator::Event::FencedOutside {
+                target,
+                by,
+            }));
+        }
+        // Planning waits for each member's state, and the failure detector first gives a daemon that
+        // has exited time to restart.
+        if now.presence.peers.iter().all(|it| it.0 != loss.peer) {
+            let state = coordinator::PeerLiveness::Suspect { heard: false };
+            effects.push(Effect::Coordinator(coordinator::Event::Peer(
+                loss.peer, state,
+            )));
+        }
     }
 }
