@@ -114,6 +114,7 @@ gone
 %post pacemaker-tools
 . steps
 link_corosync
+reload_systemd
 
 %preun pacemaker-tools
 . steps
