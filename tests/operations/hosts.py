@@ -33,7 +33,7 @@ user 2 true "admin" "secret" admin 10 md5
 def sh(script, prefix=(), check=True):
     """Returns the exit code and the output."""
     with tempfile.TemporaryFile("w+", errors="replace") as output:
-        command = [*prefix, "timeout", "-k2", "150", "bash", "-c", script]
+        command = [*prefix, "timeout", "-k2", "300", "bash", "-c", script]
         code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
         output.seek(0)
         text = output.read()

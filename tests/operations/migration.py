@@ -174,9 +174,48 @@ def by_hand():
     lose_holder("systole", 2)
 
 
+def packages():
+    """The units' settings and late changes are carried over, and apt then replaces Pacemaker's packages."""
+    sh(f"cp {Path(sys.argv[1]).resolve()}/*.deb /mnt")
+    preparation = """echo SITE=shop >>/etc/default/pacemaker; cd /etc/systemd/system; mkdir pacemaker.service.d dbus.service.d
+        printf '[Unit]\\nRequires=corosync.service\\n[Service]\\nLimitNOFILE=4321\\n' >pacemaker.service.d/own.conf
+        printf '[Unit]\\nBefore=pacemaker.service corosync.service\\n' >dbus.service.d/own.conf
+        rm -f /usr/sbin/policy-rc.d; dpkg --force-confnew -i /mnt/systole_*.deb"""
+    first, *_ = pacemaker(3, "", "group all vip app\nprimitive spare ocf:heartbeat:Dummy\n", preparation=preparation)
+    apt = "DEBIAN_FRONTEND=noninteractive apt-get -qy --no-install-recommends -o Dpkg::Use-Pty=0"
+    install = f"{apt} install /mnt/systole-pacemaker-tools_*.deb"
+    undisturbed(
+        f"crm_resource --wait; {install} 2>&1 | grep 'migrate first'",
+        "crm_attribute -n maintenance-mode -v true; crm_resource -r spare -p fake -v new",
+        f"{MIGRATE} 2>&1 | grep 'pending restart of spare'",
+        "crm_attribute -n maintenance-mode -v false; crm_resource --wait; systemctl -q disable pacemaker",
+        "(while crm_resource -r spare --meta -p note -v $((++n)); do echo $n >/run/note; sleep 1; done) >/dev/null 2>&1 &",
+        MIGRATE,
+        "[ $(systole crm_resource -r spare --meta -g note) -ge $(cat /run/note) ] && ! systemctl is-enabled systole",
+        *(f"ssh {it} '{install}'" for it in NAMES),
+        f"{apt} purge pacemaker corosync pacemaker-common && ls /etc/corosync/corosync.conf /var/lib/pacemaker/cib/",
+    )
+    for host in hosts.values():
+        host.run("systemctl is-active systole && cd /proc/$(systemctl show -P MainPID pacemaker) && grep SITE=shop environ && grep 4321 limits")
+        print(f"  {host.name}: {host.output('journalctl -u systole | grep -c Started').strip()} starts of the daemon")
+
+
+def lost_node():
+    """The active node loses power while Pacemaker is being stopped."""
+    first, _, third = pacemaker(3, "", "group all vip app\nlocation home all 50: host3\n")
+    undisturbed("crm_resource --wait", interrupted("Stop"))
+    assert holder() is third
+    third.crash()
+    first.run(f"{MIGRATE} --force 2>&1 | tee /dev/fd/2 | grep 'unfinished on host3'")
+    need("the failover", holder)
+    third.power_on()
+    await_online("systole", 3)
+    undisturbed(MIGRATE, "ssh host3 '! systemctl is-active pacemaker corosync'")
+
+
 def main():
     enter(Path(sys.argv[1]).resolve(), ["systole"])
-    for case in [it for it in (database, rules, witness, shared_disk, by_hand) if it.__name__ in sys.argv[2:] or not sys.argv[2:]]:
+    for case in [it for it in (database, rules, witness, shared_disk, by_hand, packages, lost_node) if it.__name__ in sys.argv[2:] or not sys.argv[2:]]:
         print(case.__name__)
         try:
             case()

@@ -65,17 +65,18 @@ pub(super) fn before_migration(rsh: &str, force: bool) -> Result<Journal, Failur
         sbd: BTreeMap::new(),
         stays_in_maintenance: state::is_in_maintenance(&cib),
         snapshot: String::new(),
+        has_late_changes: false,
     };
 
     problems.extend(all_online(&cib, &journal).err().map(|it| it.message));
     problems.extend(inspect_hosts(&hosts, &cib, &mut journal));
     problems.extend(unsupported(&cib, &journal));
-    if problems.is_empty() && !force && !journal.stays_in_maintenance {
-        problems.extend(
-            no_disruption(&hosts, Stack::Systole, &cib)
-                .err()
-                .map(|it| it.message),
-        );
+    if problems.is_empty() && !force {
+        let checked = match journal.stays_in_maintenance {
+            true => no_pending_restart(&hosts, &cib),
+            false => no_disruption(&hosts, Stack::Systole, &cib),
+        };
+        problems.extend(checked.err().map(|it| it.message));
     }
     refuse(&problems).map(|()| journal)
 }
@@ -143,14 +144,31 @@ pub(super) fn all_online(cib: &Cib, journal: &Journal) -> Result<(), Failure> {
         .map_or(Ok(()), |it| Err(Failure::new(CrmExit::UNSAFE, it)))
 }
 
-/// Fails if the scheduler of `stack` would act on this CIB after maintenance mode.
-pub(super) fn no_disruption(hosts: &Hosts, stack: Stack, cib: &Cib) -> Result<(), Failure> {
+fn planned_disruptions(hosts: &Hosts, stack: Stack, cib: &Cib) -> Result<Vec<String>, Failure> {
     let script = stack.tool(
         "crm_simulate --xml-file $file --save-graph $dir/graph --run >/dev/null; cat $dir/graph",
     );
-    let actions = state::disruptions(&hosts::parse(
+    Ok(state::disruptions(&hosts::parse(
         &hosts.with_file(&state::without_maintenance(cib), &script)?,
-    )?);
+    )?))
+}
+
+/// Fails if maintenance mode holds back a restart. Only the history shows that a resource runs with
+/// old parameters, and it is not copied.
+pub(super) fn no_pending_restart(hosts: &Hosts, source: &Cib) -> Result<(), Failure> {
+    let actions = planned_disruptions(hosts, Stack::Systole, source)?;
+    let mut split = actions.iter().filter_map(|it| it.split_once(' '));
+    let pending = split.find(|(verb, what)| {
+        verb.starts_with("reload") || *verb == "stop" && actions.contains(&format!("start {what}"))
+    });
+    pending.map_or(Ok(()), |(_, what)| {
+        Err(Failure::new(CrmExit::UNSAFE, format!("the pending restart of {what} would be forgotten; with --force, restart it afterwards")))
+    })
+}
+
+/// Fails if the scheduler of `stack` would act on this CIB after maintenance mode.
+pub(super) fn no_disruption(hosts: &Hosts, stack: Stack, cib: &Cib) -> Result<(), Failure> {
+    let actions = planned_disruptions(hosts, stack, cib)?;
     match actions.is_empty() {
         true => Ok(()),
         false => Err(Failure::new(

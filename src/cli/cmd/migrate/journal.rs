@@ -79,6 +79,9 @@ pub(super) struct Journal {
     pub(super) stays_in_maintenance: bool,
     /// The CIB of the cluster manager that last managed the resources.
     pub(super) snapshot: String,
+    /// Whether the snapshot has changes that the target lacks.
+    #[serde(default)]
+    pub(super) has_late_changes: bool,
 }
 
 /// Excludes a second migration on this node, until the file is closed.
@@ -148,6 +151,7 @@ impl Journal {
         };
         self.target = Stack::Pacemaker;
         self.snapshot.clear();
+        self.has_late_changes = false;
         self
     }
 

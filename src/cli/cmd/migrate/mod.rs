@@ -82,10 +82,28 @@ fn run(shell: &mut Shell, args: &MigrateArgs) -> Result<(), Failure> {
     let hosts = Hosts::new(&args.rsh, &journal.local);
     while let Some(&step) = journal.remaining.first() {
         journal.save()?;
+        if args.force
+            && let absent @ [_, ..] = &steps::dispensable_hosts(&hosts, &journal)[..]
+        {
+            steps::take_over_without(absent, &hosts, journal).map_err(|it| {
+                it.with_hint("in two-node mode, first run `systole crm cluster confirm-off NODE`")
+            })?;
+            let message = format!(
+                "{target:?} manages the resources, but the migration is unfinished on {}",
+                absent.join(", ")
+            );
+            return Err(Failure::new(CrmExit::ERROR, message)
+                .with_hint("repeat the command when all hosts are back"));
+        }
         shell.print_line(&format!("{} ...", step.describe(target)))?;
         shell.out.flush()?;
-        steps::run(step, &hosts, &mut journal, args.force)
-            .map_err(|it| it.with_hint(advice(target, steps::hand_back(step, &hosts, &journal))))?;
+        steps::run(step, &hosts, &mut journal, args.force).map_err(|it| {
+            it.with_hint(advice(
+                &hosts,
+                &journal,
+                steps::hand_back(step, &hosts, &journal),
+            ))
+        })?;
         journal.remaining.remove(0);
     }
     journal.save()?;
@@ -121,7 +139,13 @@ fn prepare(args: &MigrateArgs) -> Result<Journal, Failure> {
     }
 }
 
-fn advice(target: Stack, source_manages: bool) -> String {
+fn advice(hosts: &Hosts, journal: &Journal, source_manages: bool) -> String {
+    let target = journal.target;
+    if let Some(host) = steps::dispensable_hosts(hosts, journal).first() {
+        return format!(
+            "to let {target:?} take over without {host} and recover its resources, repeat the command with --force"
+        );
+    }
     let state = match source_manages {
         true => format!("{:?} still manages the resources", target.other()),
         false => "the resources keep running, but are not monitored or recovered".to_owned(),

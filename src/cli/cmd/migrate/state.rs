@@ -120,6 +120,26 @@ pub(super) fn status_commands(cib: &Cib, target: Stack) -> String {
     lines.iter().map(|it| target.tool(it) + "\n").collect()
 }
 
+/// Returns the snapshot with the configuration and tickets of a later CIB, if they differ.
+pub(super) fn with_late_changes(snapshot: &Element, later: &Element) -> Option<Element> {
+    const VERSION: [&str; 2] = ["admin_epoch", "epoch"];
+    let version = |cib: &Element| VERSION.map(|it| cib.get(it)?.parse::<u64>().ok());
+    let mut merged = snapshot.clone();
+    if version(later) > version(snapshot) {
+        *merged.child_or_new("configuration") = later.child("configuration")?.clone();
+        VERSION
+            .iter()
+            .for_each(|it| merged.set(it, later.get(it).unwrap_or("0")));
+    }
+    if let Some(tickets) = later
+        .descend(&["status", "tickets"])
+        .filter(|_| version(later) >= version(snapshot))
+    {
+        *merged.child_or_new("status").child_or_new("tickets") = tickets.clone();
+    }
+    (merged != *snapshot).then_some(merged)
+}
+
 /// Returns the secrets, each as `RESOURCE/PARAMETER`.
 pub(super) fn secrets(cib: &Cib) -> Vec<String> {
     let all = cib

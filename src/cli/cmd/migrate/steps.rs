@@ -1,6 +1,9 @@
 //! Carries out the steps of a migration.
 
-use super::check::{all_online, maintenance_test, no_disruption, ready_to_fail_over, require};
+use super::check::{
+    STORED_CIB, all_online, maintenance_test, no_disruption, no_pending_restart,
+    ready_to_fail_over, require,
+};
 use super::hosts::{self, Hosts, Stack, quote, retry};
 use super::journal::{Journal, Step};
 use super::state;
@@ -22,6 +25,9 @@ pub(super) fn run(
     let verify = |journal: &Journal| {
         let cib = hosts.cib(target)?;
         all_online(&cib, journal)?;
+        if !force {
+            no_pending_restart(hosts, &Cib::new(hosts::parse(&journal.snapshot)?))?;
+        }
         match force || journal.stays_in_maintenance {
             true => Ok(()),
             false => no_disruption(hosts, target, &cib),
@@ -40,8 +46,16 @@ pub(super) fn run(
             verify(journal).and_then(|()| ready_to_fail_over())
         }
         (Step::Verify, _) => verify(journal),
-        (Step::Stop, Stack::Systole) => stop_pacemaker(hosts, journal),
-        (Step::Stop, Stack::Pacemaker) => stop_systole(hosts, journal),
+        (Step::Stop, _) => {
+            match source {
+                Stack::Pacemaker => stop_pacemaker(hosts, journal)?,
+                Stack::Systole => stop_systole(hosts, journal)?,
+            }
+            match journal.has_late_changes {
+                true => transfer(hosts, journal),
+                false => Ok(()),
+            }
+        }
         (Step::Watchdog, Stack::Systole) if !force => {
             hand_over_watchdog(hosts, journal)?;
             let is_armed = require(
@@ -57,6 +71,17 @@ pub(super) fn run(
                 &format!("{source:?} is running again; stop it"),
             );
             on_all(hosts, journal.nodes(), &is_off)?;
+            let is_manual = |node: &&str| {
+                journal
+                    .enabled
+                    .get(*node)
+                    .is_some_and(|it| !it.contains("pacemaker"))
+            };
+            on_all(
+                hosts,
+                journal.nodes().filter(is_manual),
+                "systemctl -q disable systole",
+            )?;
             // A Pacemaker that never handed over only resumes its work.
             if !journal.snapshot.is_empty() && state::is_in_maintenance(&hosts.cib(target)?) {
                 verify(journal)?;
@@ -90,6 +115,35 @@ pub(super) fn hand_back(failed: Step, hosts: &Hosts, journal: &Journal) -> bool 
             .is_ok(),
         _ => false,
     }
+}
+
+/// Returns the unreachable hosts, if the target could take over without them. The source is in
+/// maintenance mode there, so it does nothing when they return.
+pub(super) fn dispensable_hosts(hosts: &Hosts, journal: &Journal) -> Vec<String> {
+    let is_verified = matches!(journal.remaining.first(), Some(Step::Stop | Step::Resume));
+    let is_possible = is_verified && journal.sbd.is_empty() && !journal.stays_in_maintenance;
+    let all = journal.hosts(journal.target.other());
+    all.filter(|it| is_possible && hosts.run(it, "true").is_err())
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Runs the last steps on the other hosts. The journal keeps them for the absent ones.
+pub(super) fn take_over_without(
+    absent: &[String],
+    hosts: &Hosts,
+    mut journal: Journal,
+) -> Result<(), Failure> {
+    // From now on, the target's configuration is the current one.
+    (journal.snapshot, journal.has_late_changes) = (String::new(), false);
+    journal.save()?;
+    journal.cluster.nodes.retain(|it| !absent.contains(&it.0));
+    journal.cluster.witness.take_if(|it| absent.contains(it));
+    journal
+        .remaining
+        .clone()
+        .into_iter()
+        .try_for_each(|it| run(it, hosts, &mut journal, true))
 }
 
 fn on_all<'a>(
@@ -169,6 +223,9 @@ fn start_systole(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
                     quote(token.split_whitespace().last().unwrap_or_default())
                 )
             };
+            if role == "voter" {
+                hosts.run(host, include_str!("unit_settings.sh"))?;
+            }
             hosts.run(host, &format!("{profile}{command}"))?;
         }
         hosts.run(host, "systemctl -q enable --now systole")?;
@@ -280,12 +337,40 @@ fn require_idle(stack: Stack) -> String {
     )
 }
 
-fn stop_pacemaker(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
-    on_all(
-        hosts,
-        journal.nodes(),
-        &(require_idle(Stack::Pacemaker) + "systemctl -q disable --now pacemaker"),
-    )?;
+/// Adds to the snapshot what the source has accepted since. `query` prints its CIB, if it still can.
+fn record_late_changes(
+    hosts: &Hosts,
+    journal: &mut Journal,
+    node: &str,
+    query: &str,
+) -> Result<(), Failure> {
+    if let Ok(snapshot) = hosts::parse(&journal.snapshot)
+        && let Ok(text) = hosts.run(node, query)
+        // A login script may have printed something first.
+        && let Some(start) = text.find("<cib")
+        && let Some(merged) = state::with_late_changes(&snapshot, &hosts::parse(&text[start..])?)
+        && state::is_in_maintenance(&Cib::new(merged.clone()))
+    {
+        (journal.snapshot, journal.has_late_changes) = (xml::write::pretty(&merged), true);
+        journal.save()?;
+    }
+    Ok(())
+}
+
+fn stop_pacemaker(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
+    for (node, _) in journal.cluster.nodes.clone() {
+        record_late_changes(
+            hosts,
+            journal,
+            &node,
+            &Stack::Pacemaker.tool("cibadmin --query"),
+        )?;
+        hosts.run(
+            &node,
+            &(require_idle(Stack::Pacemaker) + "systemctl -q disable --now pacemaker"),
+        )?;
+        record_late_changes(hosts, journal, &node, &format!("cat {STORED_CIB}"))?;
+    }
     // Last, so that no Pacemaker loses quorum.
     on_all(
         hosts,
@@ -300,8 +385,13 @@ fn stop_pacemaker(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
     retry(|| on_all(hosts, journal.sbd.keys().map(String::as_str), &disable))
 }
 
-fn stop_systole(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+fn stop_systole(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
     on_all(hosts, journal.nodes(), &require_idle(Stack::Systole))?;
+    let (local, query) = (
+        journal.local.clone(),
+        Stack::Systole.tool("cibadmin --query"),
+    );
+    record_late_changes(hosts, journal, &local, &query)?;
     // All at once, while the cluster has quorum to record it.
     on_all(
         hosts,
