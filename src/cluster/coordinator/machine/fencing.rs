@@ -98,6 +98,8 @@ impl CoordinatorMachine {
             self.transitions[&at.transition]
                 .fencing_targets
                 .contains_key(&at.id)
+                // In two-node mode, a success cannot be recorded yet. It must still count then.
+                && !(self.writes.values()).any(|it| matches!(it, WritePurpose::Fenced(_, Some(done)) if done == at))
         };
         let fencing = self.in_flight().filter(|(at, _)| is_requested(at));
         let targets = fencing.filter_map(|(_, it)| Some(it.node.as_ref()?.name.clone()));

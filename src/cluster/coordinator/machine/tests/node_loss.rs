@@ -212,6 +212,20 @@ fn leader_that_loses_its_majority_withdraws_its_fencing() {
     assert!(effects.iter().any(is_withdrawal));
 }
 
+#[test]
+fn fencing_that_has_succeeded_is_not_withdrawn() {
+    let (mut w, key) = World::fencing_h2();
+    w.delayed_writes = Some(Vec::new());
+    let result = Ok("h1".to_owned());
+    w.step(Event::Fenced { key, result });
+    let (event, mut effects) = (
+        Event::Authority(CommandAuthority::None, w.cib.clone()),
+        Vec::new(),
+    );
+    w.machine.step(w.now, 0, event, &mut effects);
+    assert!(!effects.iter().any(|it| matches!(it, Effect::Withdraw(_))));
+}
+
 /// Returns a cluster with delayed writes that has planned to fence h2, which was unfenced.
 fn planned_fabric_fencing() -> World {
     let mut w = World::new(&[("stonith-enabled", "true")]);
