@@ -21,7 +21,12 @@ pub fn facts_of(cib: &Cib) -> Facts {
 /// The first node on which a resource (or anything inside it) is active.
 pub fn running_on(facts: &Facts, id: &str) -> Option<String> {
     let rsc = facts.rsc_named(id)?;
-    let mut stack = vec![rsc];
+    // The id of a member of a cloned group yields the whole clone.
+    let mut stack = facts.descend(rsc);
+    stack.retain(|it| facts.rscs[*it].xml_id == id);
+    if stack.is_empty() || facts.rscs[rsc].clone_facts().is_none() {
+        stack = vec![rsc];
+    }
     while let Some(rsc) = stack.pop() {
         let it = &facts.rscs[rsc];
         if let Some(node) = it.active.first() {
@@ -153,4 +158,36 @@ fn member_named(facts: &Facts, instance: RscIdx, id: &str) -> Option<RscIdx> {
 fn is_recorded_as(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
     let mut entries = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
     entries.all(|entry| entry.recorded.id() == id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn member_of_a_cloned_group_is_located_by_itself() {
+        let agent = r#"class="ocf" provider="systole" type="Dummy""#;
+        let history = [("a", "start"), ("b", "stop")]
+            .map(|(id, op)| {
+                format!(
+                    r#"<lrm_resource id="{id}" {agent}><lrm_rsc_op id="{id}_last_0" operation="{op}"
+            call-id="1" rc-code="0" op-status="0" interval="0"/></lrm_resource>"#
+                )
+            })
+            .concat();
+        let text = format!(
+            r#"<cib have-quorum="1"><configuration><nodes><node id="1" uname="n1"/></nodes><resources>
+            <clone id="c"><group id="g"><primitive id="a" {agent}/><primitive id="b" {agent}/></group></clone>
+            </resources></configuration><status>
+            <node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member" expected="member">
+            <lrm><lrm_resources>{history}</lrm_resources></lrm></node_state></status></cib>"#
+        );
+        let facts = facts_of(&Cib::new(
+            crate::xml::parse(&text, &crate::xml::Limits::CIB).unwrap(),
+        ));
+        assert_eq!(
+            ["c", "a", "b"].map(|id| running_on(&facts, id).is_some()),
+            [true, true, false]
+        );
+    }
 }
