@@ -29,6 +29,9 @@ use crate::{
 
 use super::failure::Failure;
 
+#[doc(hidden)]
+pub mod reloads;
+
 /// A connection to a live cluster or to a CIB file.
 pub trait Access {
     /// Returns the current CIB.
@@ -521,7 +524,12 @@ impl Access for DaemonAccess {
     }
 
     fn cib(&mut self) -> Result<Cib, Failure> {
-        parse_cib_response(self.call(query_request())?)
+        loop {
+            let cib = parse_cib_response(self.call(query_request())?)?;
+            if !reloads::pause_if_unprobed(&cib) {
+                return Ok(cib);
+            }
+        }
     }
 
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
@@ -538,7 +546,11 @@ impl Access for DaemonAccess {
             // CIB alone is still useful.
             _ => None,
         };
-        Ok((parse_cib_response(cib)?, status))
+        let cib = parse_cib_response(cib)?;
+        match reloads::pause_if_unprobed(&cib) {
+            true => Ok((self.cib()?, status)),
+            false => Ok((cib, status)),
+        }
     }
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {

@@ -229,6 +229,9 @@ pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
         args.push("--web-cgi".to_owned());
     }
     let args: &[String] = &args;
+    if ["cibadmin", "crm_mon", "crm_resource"].contains(name) {
+        crate::access::reloads::await_probes();
+    }
     let mut tool = Tool {
         access: open_cluster(None),
         out: OutputWriter::from_stream(std::io::stdout()),

@@ -286,6 +286,21 @@ fn a_reload_causes_no_resource_action() {
     it.cluster.await_level(30_000).unwrap();
     let before = it.read("actions");
     it.restart_all(Signal::USR2);
+    // Tools do not show a resource as stopped while it is being probed.
+    let locate = || {
+        it.cluster
+            .run("host1", &["systole", "crm_resource", "-QWr", "app"])
+            .unwrap()
+            .out
+    };
+    let owner = locate();
+    std::fs::write(it.file("actions.slow"), "").unwrap();
+    it.end_daemon(owner.trim(), Signal::USR2);
+    it.cluster.start_daemon(owner.trim()).unwrap();
+    for _ in 0..10 {
+        std::thread::sleep(Duration::from_millis(300));
+        assert_eq!(locate(), owner);
+    }
     assert_eq!(it.read("actions"), before);
 }
 
