@@ -122,7 +122,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             name => options.apply_option(name, value)?,
         }
     }
-    if let Some(word) = parser.free.first() {
+    // crmsh passes a stray descriptor number, which Pacemaker ignores.
+    if let Some(word) = parser.free.iter().find(|it| it.parse::<u8>().is_err()) {
         return Err(Failure::usage(format!("unexpected argument `{word}`")).with_hint("see --help"));
     }
     if options.view.form != MonitorFormat::Html {
