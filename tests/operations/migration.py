@@ -23,6 +23,8 @@ property stonith-enabled=true stonith-action=off dc-deadtime=5s
 primitive vip ocf:heartbeat:IPaddr2 params ip={VIP} cidr_netmask=24 op monitor interval=10s
 primitive app systemd:app op monitor interval=10s
 """
+WINDOW = """<cluster_property_set id="window"><rule id="w1" score="0"><date_expression id="w2" operation="lt" end="2020-01-01"/></rule>
+<nvpair id="w3" name="maintenance-mode" value="true"/></cluster_property_set>"""
 hosts = {}
 
 
@@ -186,6 +188,8 @@ def packages():
     install = f"{apt} install /mnt/systole-pacemaker-tools_*.deb"
     undisturbed(
         f"crm_resource --wait; {install} 2>&1 | grep 'migrate first'",
+        f"systemd-run -u tied -p Requires=corosync.service sleep 999; {MIGRATE} 2>&1 | grep 'tied.* would stop' && systemctl stop tied",
+        f"cibadmin -C -o crm_config -X '{WINDOW}'; {MIGRATE} 2>&1 | grep 'set window' && cibadmin -D -X '{WINDOW}'",
         "crm_attribute -n maintenance-mode -v true; crm_resource -r spare -p fake -v new",
         f"{MIGRATE} 2>&1 | grep 'pending restart of spare'",
         "crm_attribute -n maintenance-mode -v false; crm_resource --wait; systemctl -q disable pacemaker",
@@ -194,6 +198,7 @@ def packages():
         "[ $(systole crm_resource -r spare --meta -g note) -ge $(cat /run/note) ] && ! systemctl is-enabled systole",
         *(f"ssh {it} '{install}'" for it in NAMES),
         f"{apt} purge pacemaker corosync pacemaker-common && ls /etc/corosync/corosync.conf /var/lib/pacemaker/cib/",
+        "ls /usr/share/pacemaker/alerts/* && crm_mon -bD1 2",
     )
     for host in hosts.values():
         host.run("systemctl is-active systole && cd /proc/$(systemctl show -P MainPID pacemaker) && grep SITE=shop environ && grep 4321 limits")

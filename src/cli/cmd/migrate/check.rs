@@ -18,6 +18,29 @@ use crate::xml::Element;
 pub(super) const STORED_CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 pub(super) const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
+const NO_DEPENDENT_UNIT: &str = r#"for it in $(systemctl show --value -p RequiredBy -p BoundBy -p ConsistsOf corosync pacemaker); do
+case $it in pacemaker.service | corosync*.service | sbd.service) continue ;; esac
+! systemctl -q is-active $it || { echo "$it would stop with Corosync or Pacemaker; remove that dependency, or use --force" >&2; exit 1; }
+done"#;
+
+/// Fails if setting `maintenance-mode` would edit a maintenance window, or be ambiguous.
+fn plain_maintenance_mode(cib: &Cib) -> Result<(), Failure> {
+    let sets = cib
+        .section("crm_config")
+        .into_iter()
+        .flat_map(Element::children);
+    let mut sets = sets
+        .filter(|set| {
+            set.children()
+                .any(|it| it.get("name") == Some("maintenance-mode"))
+        })
+        .enumerate();
+    sets.find(|(n, set)| *n > 0 || set.child("rule").is_some()).map_or(Ok(()), |(_, set)| {
+        let id = set.id().unwrap_or_default();
+        Err(Failure::new(CrmExit::UNSAFE, format!("the property set {id} also decides on maintenance-mode; remove it, and add it again afterwards")))
+    })
+}
+
 /// Returns a script that fails with `why` unless `condition` holds.
 pub(super) fn require(condition: &str, why: &str) -> String {
     format!(
@@ -71,6 +94,14 @@ pub(super) fn before_migration(rsh: &str, force: bool) -> Result<Journal, Failur
     problems.extend(all_online(&cib, &journal).err().map(|it| it.message));
     problems.extend(inspect_hosts(&hosts, &cib, &mut journal));
     problems.extend(unsupported(&cib, &journal));
+    problems.extend(plain_maintenance_mode(&cib).err().map(|it| it.message));
+    if problems.is_empty() && !force {
+        problems.extend(
+            journal
+                .nodes()
+                .filter_map(|it| Some(hosts.run(it, NO_DEPENDENT_UNIT).err()?.message)),
+        );
+    }
     if problems.is_empty() && !force {
         let checked = match journal.stays_in_maintenance {
             true => no_pending_restart(&hosts, &cib),
@@ -98,7 +129,7 @@ pub(super) fn before_undo(rsh: &str, journal: Journal) -> Result<Journal, Failur
         if was_complete {
             journal.stays_in_maintenance = state::is_in_maintenance(&cib);
         }
-        results.push(all_online(&cib, &journal));
+        results.extend([all_online(&cib, &journal), plain_maintenance_mode(&cib)]);
         let stored = format!(
             "CIB_file={STORED_CIB} {}",
             maintenance_test(Stack::Pacemaker)

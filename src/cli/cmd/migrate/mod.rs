@@ -148,7 +148,10 @@ fn advice(hosts: &Hosts, journal: &Journal, source_manages: bool) -> String {
     }
     let state = match source_manages {
         true => format!("{:?} still manages the resources", target.other()),
-        false => "the resources keep running, but are not monitored or recovered".to_owned(),
+        false => {
+            "the resources keep running, but are not monitored or recovered in maintenance mode"
+                .to_owned()
+        }
     };
     let back = if target == Stack::Systole {
         ", or go back with `systole migrate --undo`"

@@ -333,7 +333,9 @@ fn require_idle(stack: Stack) -> String {
     );
     require(
         &condition,
-        &format!("{stack:?} has left maintenance mode, or does not respond"),
+        &format!(
+            "{stack:?} does not respond, or has resources outside maintenance mode; set its maintenance-mode"
+        ),
     )
 }
 

@@ -32,3 +32,6 @@ if [ -n "$unit$service" ]; then
     printf '%s\n' "$first" '[Unit]' "$unit" '[Service]' "$service" > $copy
 fi
 systemctl daemon-reload
+
+# Alerts may use Pacemaker's sample agents in place. The package that replaces Pacemaker's restores them.
+[ ! -d /usr/share/pacemaker/alerts ] || cp -aT /usr/share/pacemaker/alerts /var/lib/pacemaker/alerts.saved
