@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::causes::{add_dependents, primitives_in, words};
+use super::causes::{add_colocated, add_dependents, primitives_in, words};
 use super::compare::Difference;
 use super::facts::{Facts, Key, Kind};
 use super::sequence::{Event, Step};
@@ -519,7 +519,8 @@ const ACCEPTED: &[Accepted] = &[
             let is_absent = fact(Kind::Node, host).is_none_or(|state| state != "running");
             let is_unproven = fact(Kind::Unclean, host).is_some();
             let is_set_now = matches!(&context.step.event, Event::Command { line, .. }
-                if line.contains(&format!("--node {host} --lifetime reboot --name {} ", it.key.name)));
+                if [format!("--node {host} --lifetime reboot"), format!("attrd_updater --node {host}")]
+                    .iter().any(|start| line.contains(&format!("{start} --name {} ", it.key.name))));
             let was_absent_with_it = context.before.is_some_and(|facts| {
                 let state = facts.get(&Key::new(Kind::Node, host));
                 facts.contains_key(&it.key)
@@ -669,15 +670,64 @@ const ACCEPTED: &[Accepted] = &[
             let failed = context.facts[1].iter().filter(|(key, calls)| {
                 key.kind == Kind::Calls
                     && calls.contains("reload-agent=1")
-                    && words(Some(calls)).contains(&"stop")
+                    // A blocked dependent prevents the restart on both stacks.
+                    && (words(Some(calls)).contains(&"stop") || context.facts[0].get(key) == Some(calls))
             });
             let mut affected = failed
                 .flat_map(|(key, _)| primitives_in(&key.subject))
                 .collect();
-            add_dependents(&mut affected, &context.facts[1]);
+            add_colocated(&mut affected, &context.facts[1]);
             primitives_in(&it.key.to_string())
                 .iter()
                 .any(|id| affected.contains(id))
+        },
+    },
+    Accepted {
+        topic: "Probes after a partition",
+        names: &[],
+        applies: |it, context| {
+            let (theirs, ours) = it.values();
+            let mut ours = words(ours);
+            ours.retain(|call| *call != "probe=7");
+            let kept = context.facts[0].keys().filter(|key| {
+                key.name.starts_with("fail-count-") && !context.facts[1].contains_key(key)
+            });
+            let mut failed = kept.flat_map(|key| primitives_in(&key.name)).collect();
+            add_dependents(&mut failed, &context.facts[1]);
+            matches!(context.step.event, Event::Return)
+                && context.had_property("stonith-enabled", "false")
+                && (it.key.kind == Kind::Calls && words(theirs) == ours
+                    || primitives_in(&it.key.to_string())
+                        .iter()
+                        .any(|id| failed.contains(id)))
+        },
+    },
+    Accepted {
+        topic: "Move of an unmanaged group",
+        names: &[],
+        applies: |it, context| {
+            context.facts[0]
+                .get(&Key::new(Kind::Exit, ""))
+                .is_some_and(|it| it == "109")
+                && (context.had_property("maintenance-mode", "true")
+                    || context.facts[0]
+                        .keys()
+                        .any(|key| key.subject.ends_with("-is-managed")))
+                && matches!(&context.step.event, Event::Command { line, .. } if line.contains(" group") && line.contains("--move"))
+                && (it.key.kind == Kind::Exit || it.key.subject.starts_with("cli-prefer-"))
+        },
+    },
+    Accepted {
+        topic: "Failed probe after a refresh",
+        names: &[],
+        applies: |it, context| {
+            context
+                .step
+                .fault
+                .as_ref()
+                .is_some_and(|it| it.action == "probe")
+                && it.key.kind == Kind::Environment
+                && it.key.name.contains("_notify_")
         },
     },
     Accepted {

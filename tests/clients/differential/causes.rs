@@ -71,6 +71,19 @@ pub(super) fn scheduled_differently(watch: &str) -> BTreeSet<String> {
 /// Adds the resources that are colocated with these, or ordered after them, and so follow their
 /// moves and restarts.
 pub(super) fn add_dependents(resources: &mut BTreeSet<String>, facts: &Facts) {
+    add_related(resources, facts, &[("with-rsc", "rsc")]);
+}
+
+/// Also adds the resources that these are colocated with, which a ban of theirs can move.
+pub(super) fn add_colocated(resources: &mut BTreeSet<String>, facts: &Facts) {
+    add_related(
+        resources,
+        facts,
+        &[("with-rsc", "rsc"), ("rsc", "with-rsc")],
+    );
+}
+
+fn add_related(resources: &mut BTreeSet<String>, facts: &Facts, colocation: &[(&str, &str)]) {
     let mut edges: Vec<(&str, &str)> = Vec::new();
     for (key, element) in facts.iter().filter(|it| it.0.kind == Kind::Configuration) {
         let value = |name: &str| {
@@ -84,7 +97,11 @@ pub(super) fn add_dependents(resources: &mut BTreeSet<String>, facts: &Facts) {
             ["primitive" | "group", _, parent, ..] if parent != "resources" => {
                 edges.extend([(parent, &*key.subject), (&*key.subject, parent)]);
             }
-            ["rsc_colocation", ..] => edges.extend(value("with-rsc").zip(value("rsc"))),
+            ["rsc_colocation", ..] => edges.extend(
+                colocation
+                    .iter()
+                    .filter_map(|(from, to)| value(from).zip(value(to))),
+            ),
             ["rsc_order", ..] if value("kind") != Some("Optional") => {
                 edges.extend(value("first").zip(value("then")));
             }

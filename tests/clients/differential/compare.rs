@@ -240,7 +240,8 @@ impl Verdict {
             };
             match accepted::find(&difference, &context) {
                 Some(Accepted { topic, .. }) => {
-                    verdict.has_diverged |= key.kind == Kind::Service || *topic == "Failed reload";
+                    verdict.has_diverged |= key.kind == Kind::Service
+                        || ["Failed reload", "Move of an unmanaged group"].contains(topic);
                     verdict.accepted.insert(topic);
                 }
                 None => {
