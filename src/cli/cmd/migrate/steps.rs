@@ -46,16 +46,8 @@ pub(super) fn run(
             verify(journal).and_then(|()| ready_to_fail_over())
         }
         (Step::Verify, _) => verify(journal),
-        (Step::Stop, _) => {
-            match source {
-                Stack::Pacemaker => stop_pacemaker(hosts, journal)?,
-                Stack::Systole => stop_systole(hosts, journal)?,
-            }
-            match journal.has_late_changes {
-                true => transfer(hosts, journal),
-                false => Ok(()),
-            }
-        }
+        (Step::Stop, Stack::Systole) => stop_pacemaker(hosts, journal),
+        (Step::Stop, Stack::Pacemaker) => stop_systole(hosts, journal),
         (Step::Watchdog, Stack::Systole) if !force => {
             hand_over_watchdog(hosts, journal)?;
             let is_armed = require(
@@ -359,6 +351,15 @@ fn record_late_changes(
     Ok(())
 }
 
+fn transfer_late_changes(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
+    if journal.has_late_changes {
+        transfer(hosts, journal)?;
+        journal.has_late_changes = false;
+        journal.save()?;
+    }
+    Ok(())
+}
+
 fn stop_pacemaker(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
     for (node, _) in journal.cluster.nodes.clone() {
         record_late_changes(
@@ -384,7 +385,8 @@ fn stop_pacemaker(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
         "[ $(systemctl show --value -p MainPID sbd) = 0 ]",
         "sbd is still running",
     ) + "systemctl -q disable sbd";
-    retry(|| on_all(hosts, journal.sbd.keys().map(String::as_str), &disable))
+    retry(|| on_all(hosts, journal.sbd.keys().map(String::as_str), &disable))?;
+    transfer_late_changes(hosts, journal)
 }
 
 fn stop_systole(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
@@ -400,6 +402,8 @@ fn stop_systole(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
         journal.hosts(Stack::Systole),
         "systemctl -q disable systole; systemctl stop --no-block systole",
     )?;
+    // The secrets are in the data directory.
+    transfer_late_changes(hosts, journal)?;
     let set_aside = "systemctl stop systole\n\
                      [ ! -d /var/lib/systole ] || mv /var/lib/systole /var/lib/systole.undone-$(date +%s)";
     on_all(hosts, journal.hosts(Stack::Systole), set_aside)
