@@ -169,13 +169,11 @@ fn each_cited_rule_is_tested() {
         cited.extend(rules_in(code));
         shown.extend(rules_in(tests));
     }
-    for (path, text) in files_below("tests", "") {
-        if path
-            .extension()
-            .is_some_and(|ending| ending == "rs" || ending == "case")
-        {
-            shown.extend(rules_in(&text));
-        }
+    for (_, text) in [".rs", ".case"]
+        .into_iter()
+        .flat_map(|it| files_below("tests", it))
+    {
+        shown.extend(rules_in(&text));
     }
     let missing = cited
         .difference(&shown)

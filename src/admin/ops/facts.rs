@@ -171,6 +171,7 @@ mod tests {
             .map(|(id, op)| {
                 format!(
                     r#"<lrm_resource id="{id}" {agent}><lrm_rsc_op id="{id}_last_0" operation="{op}"
+            transition-key="1:1:0:00000000-0000-0000-0000-000000000000"
             call-id="1" rc-code="0" op-status="0" interval="0"/></lrm_resource>"#
                 )
             })
