@@ -183,7 +183,7 @@ def packages():
         printf '[Unit]\\nRequires=corosync.service\\n[Service]\\nLimitNOFILE=4321\\n' >pacemaker.service.d/own.conf
         printf '[Unit]\\nBefore=pacemaker.service corosync.service\\n' >dbus.service.d/own.conf
         rm -f /usr/sbin/policy-rc.d; dpkg --force-confnew -i /mnt/systole_*.deb"""
-    first, *_ = pacemaker(3, "", "group all vip app\nprimitive spare ocf:heartbeat:Dummy\n", preparation=preparation)
+    pacemaker(3, "", "group all vip app\nprimitive spare ocf:heartbeat:Dummy\n", preparation=preparation)
     apt = "DEBIAN_FRONTEND=noninteractive apt-get -qy --no-install-recommends -o Dpkg::Use-Pty=0"
     install = f"{apt} install /mnt/systole-pacemaker-tools_*.deb"
     undisturbed(
