@@ -210,12 +210,16 @@ def lost_node():
     first, _, third = pacemaker(3, "", "group all vip app\nlocation home all 50: host3\n")
     undisturbed("crm_resource --wait", interrupted("Stop"))
     assert holder() is third
+    third.run("timeout 60 crm_attribute -n batch-limit -v 7 && crm_ticket -t late -gf")
+    need("the late change", lambda: "true" in hosts["host2"].output("crm_ticket -t late -G granted"))
     third.crash()
     first.run(f"{MIGRATE} --force 2>&1 | tee /dev/fd/2 | grep 'unfinished on host3'")
     need("the failover", holder)
+    first.run("systole crm_attribute -Gqn batch-limit | grep -x 7 && systole crm_ticket -t late -G granted | grep -x true")
     third.power_on()
     await_online("systole", 3)
-    undisturbed(MIGRATE, "ssh host3 '! systemctl is-active pacemaker corosync'")
+    first.run("systole crm_resource --wait && systole crm_attribute -n maintenance-mode -v true")
+    undisturbed(MIGRATE, "ssh host3 '! systemctl is-active pacemaker corosync'", "systole crm_attribute -Gqn maintenance-mode | grep -x true")
 
 
 def main():

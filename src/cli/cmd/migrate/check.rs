@@ -89,6 +89,8 @@ pub(super) fn before_migration(rsh: &str, force: bool) -> Result<Journal, Failur
         stays_in_maintenance: state::is_in_maintenance(&cib),
         snapshot: String::new(),
         has_late_changes: false,
+        has_taken_over: false,
+        absent: Vec::new(),
     };
 
     problems.extend(all_online(&cib, &journal).err().map(|it| it.message));
@@ -116,7 +118,7 @@ pub(super) fn before_migration(rsh: &str, force: bool) -> Result<Journal, Failur
 pub(super) fn before_undo(rsh: &str, journal: Journal) -> Result<Journal, Failure> {
     let (hosts, was_complete) = (
         Hosts::new(rsh, &journal.local),
-        journal.remaining.is_empty(),
+        journal.remaining.is_empty() || journal.has_taken_over,
     );
     let mut journal = journal.reversed();
     let mut results = Vec::from_iter(

@@ -82,6 +82,12 @@ pub(super) struct Journal {
     /// Whether the snapshot has changes that the target lacks.
     #[serde(default)]
     pub(super) has_late_changes: bool,
+    /// Whether the target manages the resources already, and the steps remain only for absent hosts.
+    #[serde(default)]
+    pub(super) has_taken_over: bool,
+    /// The hosts that this run leaves out.
+    #[serde(skip)]
+    pub(super) absent: Vec<String>,
 }
 
 /// Excludes a second migration on this node, until the file is closed.
@@ -119,7 +125,10 @@ impl Journal {
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = &str> {
-        self.cluster.nodes.iter().map(|it| it.0.as_str())
+        let names = self.cluster.nodes.iter().map(|it| &it.0);
+        names
+            .filter(|it| !self.absent.contains(it))
+            .map(String::as_str)
     }
 
     /// Returns the hosts on which a cluster manager runs.
@@ -128,7 +137,7 @@ impl Journal {
             self.cluster
                 .witness
                 .as_deref()
-                .filter(|_| stack == Stack::Systole),
+                .filter(|it| stack == Stack::Systole && self.absent.iter().all(|name| name != it)),
         )
     }
 
@@ -151,7 +160,7 @@ impl Journal {
         };
         self.target = Stack::Pacemaker;
         self.snapshot.clear();
-        self.has_late_changes = false;
+        (self.has_late_changes, self.has_taken_over) = (false, false);
         self
     }
 

@@ -74,6 +74,9 @@ pub(super) fn run(
                 journal.nodes().filter(is_manual),
                 "systemctl -q disable systole",
             )?;
+            if journal.has_taken_over {
+                return Ok(());
+            }
             // A Pacemaker that never handed over only resumes its work.
             if !journal.snapshot.is_empty() && state::is_in_maintenance(&hosts.cib(target)?) {
                 verify(journal)?;
@@ -126,16 +129,16 @@ pub(super) fn take_over_without(
     hosts: &Hosts,
     mut journal: Journal,
 ) -> Result<(), Failure> {
+    journal.absent = absent.into();
+    if journal.remaining.contains(&Step::Stop) {
+        run(Step::Stop, hosts, &mut journal, true)?;
+    }
     // From now on, the target's configuration is the current one.
-    (journal.snapshot, journal.has_late_changes) = (String::new(), false);
+    journal.snapshot.clear();
     journal.save()?;
-    journal.cluster.nodes.retain(|it| !absent.contains(&it.0));
-    journal.cluster.witness.take_if(|it| absent.contains(it));
-    journal
-        .remaining
-        .clone()
-        .into_iter()
-        .try_for_each(|it| run(it, hosts, &mut journal, true))
+    run(Step::Resume, hosts, &mut journal, true)?;
+    journal.has_taken_over = true;
+    journal.save()
 }
 
 fn on_all<'a>(
@@ -269,7 +272,14 @@ fn start_pacemaker(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
 }
 
 fn transfer(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
-    let (target, source) = (journal.target, Cib::new(hosts::parse(&journal.snapshot)?));
+    let mut source = hosts::parse(&journal.snapshot)?;
+    source.child_or_new("status").retain_children(|it| {
+        journal
+            .absent
+            .iter()
+            .all(|name| it.get("uname") != Some(name))
+    });
+    let (target, source) = (journal.target, Cib::new(source));
     let (from, to) = (target.other().secrets(), target.secrets());
     for name in state::secrets(&source).iter().map(|it| quote(it)) {
         on_all(
@@ -289,6 +299,10 @@ fn transfer(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
     }
     // Agents read node attributes in their probes.
     hosts.with_file(&configuration, &format!("{status}{upgrade}\n{replace}"))?;
+    // The history of a lost node must stay for its recovery.
+    if !journal.absent.is_empty() {
+        return set_loss_timeout(hosts, journal);
+    }
     if current
         .section("resources")
         .is_some_and(Element::has_children)
@@ -302,15 +316,18 @@ fn transfer(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
     }
     hosts.here(&format!("{wait}\n{status}{wait}", wait = target.tool(WAIT)))?;
     retry(|| idle_cib(hosts, target))?;
-    if target == Stack::Systole {
-        if let Some(ms) = journal.cluster.loss_timeout_ms {
-            hosts.here(&format!(
-                "systole crm_attribute --name node-loss-timeout --update {ms}ms"
-            ))?;
-        }
-        if journal.cluster.is_two_node {
-            retry(|| hosts.here("systole crm cluster two-node on"))?;
-        }
+    set_loss_timeout(hosts, journal)?;
+    if target == Stack::Systole && journal.cluster.is_two_node {
+        retry(|| hosts.here("systole crm cluster two-node on"))?;
+    }
+    Ok(())
+}
+
+fn set_loss_timeout(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    if let (Stack::Systole, Some(ms)) = (journal.target, journal.cluster.loss_timeout_ms) {
+        hosts.here(&format!(
+            "systole crm_attribute --name node-loss-timeout --update {ms}ms"
+        ))?;
     }
     Ok(())
 }
@@ -361,7 +378,7 @@ fn transfer_late_changes(hosts: &Hosts, journal: &mut Journal) -> Result<(), Fai
 }
 
 fn stop_pacemaker(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
-    for (node, _) in journal.cluster.nodes.clone() {
+    for node in Vec::from_iter(journal.nodes().map(str::to_owned)) {
         record_late_changes(
             hosts,
             journal,
