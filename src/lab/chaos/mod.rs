@@ -99,8 +99,8 @@ struct Args {
     /// Random seed for the configurations, faults and operator actions
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Number of cluster hosts
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=15))]
+    /// Number of cluster hosts; 2 enables two-node mode
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(2..=15))]
     hosts: u8,
     /// Run without a fence device
     #[arg(long)]
@@ -166,7 +166,8 @@ struct Args {
 
 /// Entry point of `systole lab chaos`. Returns the exit status.
 pub(super) fn main(argv: &[&str]) -> u8 {
-    let args = match Args::try_parse_from(std::iter::once(&"systole lab chaos").chain(argv)) {
+    let parsed = Args::try_parse_from(std::iter::once(&"systole lab chaos").chain(argv));
+    let args = match parsed.and_then(Args::fit_to_hosts) {
         Ok(args) => args,
         Err(e) => {
             drop(e.print());
@@ -273,6 +274,25 @@ fn run_chaos(args: &Args) -> Result<bool, HarnessError> {
 }
 
 impl Args {
+    /// Drops the devices and actions that two-node mode excludes.
+    fn fit_to_hosts(mut self) -> Result<Self, clap::Error> {
+        if self.hosts == 2 {
+            (self.devices, self.actions) = (self.devices().into(), self.actions().into());
+            self.devices
+                .retain(|it| !matches!(it, Device::None | Device::Fabric));
+            self.actions
+                .retain(|it| !matches!(it, Action::Voters | Action::Replace));
+            if self.devices.is_empty() || self.actions.is_empty() {
+                let why = "two-node mode needs a power device and fixed voters: use --hosts 3\n";
+                return Err(clap::Error::raw(
+                    clap::error::ErrorKind::ArgumentConflict,
+                    why,
+                ));
+            }
+        }
+        Ok(self)
+    }
+
     fn devices(&self) -> &[Device] {
         match self.no_fencing {
             true => &[Device::None],
@@ -377,10 +397,19 @@ impl<'a> ChaosTest<'a> {
         if let Some(problem) = self.wait_until(Self::check_all_stopped)? {
             return Ok(self.record_violation(format!("after stop-all-resources: {problem}"))?);
         }
+        self.set_two_node_mode("off")?;
         self.cluster.crm_on_any_host(&["configure", "erase"])?;
         self.operator.forget_cibs();
         let number = self.report.configurations.values().sum::<u32>() + 1;
         self.world = generate_world(self.args, self.lab, &mut self.rng, number);
+        Ok(())
+    }
+
+    fn set_two_node_mode(&self, state: &str) -> Result<(), HarnessError> {
+        if self.args.hosts == 2 {
+            self.cluster
+                .crm_on_any_host(&["cluster", "two-node", state])?;
+        }
         Ok(())
     }
 
@@ -399,6 +428,7 @@ impl<'a> ChaosTest<'a> {
         ))?;
         *self.report.configurations.entry(name).or_default() += 1;
         self.cluster.load(&text)?;
+        self.set_two_node_mode("on")?;
         match self.wait_until(Self::check_convergence)? {
             Some(problem) => self.record_violation(format!("before any fault: {problem}"))?,
             None => self.forget_history(),

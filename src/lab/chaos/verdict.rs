@@ -181,7 +181,9 @@ impl Past<'_> {
     }
 
     fn may_fence(&self, host: &str) -> bool {
-        self.is_faulty(host) || (self.was_shut_down(host) && self.had_outage())
+        // Of two nodes, either may win the race.
+        let is_exposed = self.was_shut_down(host) || self.round.world.hosts.len() == 2;
+        self.is_faulty(host) || (is_exposed && self.had_outage())
     }
 
     fn may_lose_services(&self, name: &str) -> bool {
