@@ -25,6 +25,7 @@ mod deliver;
 mod diagnostics;
 mod duplicate;
 mod event_metrics;
+mod fencing_log;
 mod force_quorum;
 pub mod guard;
 mod housekeeping;

@@ -7,6 +7,7 @@
 
 mod commitments;
 mod departure;
+pub(super) mod record;
 mod tool;
 mod unprobed;
 
@@ -26,9 +27,8 @@ pub(super) use tool::{DEFAULT_TIMEOUT, stop_daemon};
 pub(super) use unprobed::find_unprobed;
 
 use super::shared::{RouterRequest, SharedState};
-use crate::cib::status::attribute;
-use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
-use crate::cib::{self, Cib};
+use crate::cib::Cib;
+use crate::cib::status::node_state::NodeIdentity;
 use crate::clock::{Mono, effective_options, wall_s};
 use crate::coordinator::{ownership, state_of};
 use crate::guard::GuardClient;
@@ -373,8 +373,12 @@ impl GracefulShutdown<'_> {
         let identity = NodeIdentity::new(self.me, self.name.clone());
         let requested_s = wall_s();
         let request = || {
-            let incarnation = self.presence.snapshot().incarnation;
-            attribute::request_shutdown(&identity, incarnation, requested_s)
+            record::request(
+                self.raft,
+                &identity,
+                self.presence.snapshot().incarnation,
+                requested_s,
+            )
         };
         let is_cluster_stop = is_cluster_stopping(&self.raft.local().cib, self.me);
         if !is_cluster_stop {
@@ -382,7 +386,7 @@ impl GracefulShutdown<'_> {
             self.shared.leave.send_replace(false);
         }
         let unprobed = self.unprobed(&self.executor.status().active);
-        let is_recorded = is_cluster_stop || self.write(request()).await;
+        let is_recorded = is_cluster_stop || request().await;
         if is_recorded {
             tracing::info!(
                 "requested a graceful shutdown; waiting for this node's resources to move away"
@@ -419,7 +423,7 @@ impl GracefulShutdown<'_> {
                 }
                 ShutdownStep::RepeatRequest => {
                     // After a failed write, this step follows again.
-                    self.write(request()).await;
+                    request().await;
                 }
                 ShutdownStep::DiscardApproval => {
                     self.shared.leave.send_replace(false);
@@ -457,11 +461,7 @@ impl GracefulShutdown<'_> {
             ShutdownOutcome::Clean
                 if is_recorded && !*released.borrow() && !progress.stops_locally =>
             {
-                let update = MembershipUpdate {
-                    expected: Some("down"),
-                    ..MembershipUpdate::default()
-                };
-                if !self.write(update.command(&identity, wall_s())).await {
+                if !record::exit(self.raft, &identity).await {
                     tracing::warn!("failed to record this node's clean shutdown in the CIB");
                     return self.unrecorded_outcome();
                 }
@@ -489,19 +489,6 @@ impl GracefulShutdown<'_> {
             left.join(", ")
         );
         ShutdownOutcome::Incomplete
-    }
-
-    async fn write(&self, command: cib::Command) -> bool {
-        let origin = cib::Origin {
-            node: self.name.to_string(),
-            client: "systole".into(),
-            ..cib::Origin::default()
-        };
-        let command = command.from(origin).at(wall_s());
-        match tokio::time::timeout(RECORD_TIMEOUT, self.raft.propose(command)).await {
-            Ok(Ok(response)) => response.outcome.message().is_none(),
-            _ => false,
-        }
     }
 
     fn unprobed(&self, active: &[RscId]) -> Vec<String> {

@@ -201,23 +201,6 @@ pub(super) fn matches_desired(
     }
 }
 
-/// Returns the write that deletes a shutdown request of another incarnation than `current`, if the
-/// node has one. A daemon that is still shutting down repeats its request.
-pub(super) fn stale_shutdown_command(state: &Element, current: u64) -> Option<Command> {
-    let mut pairs = state.child("transient_attributes")?.descendants();
-    let requester = pairs.find_map(|pair| pair.get(attribute::SHUTDOWN_REQUESTER))?;
-    let node = NodeIdentity::new(state.id()?, NodeName::from(state.get("uname")?));
-    let xpath = node.xpath(&format!(
-        "/transient_attributes/*/nvpair[@{}={}]",
-        attribute::SHUTDOWN_REQUESTER,
-        crate::xml::xpath::literal(requester)
-    ));
-    (requester != current.to_string()).then(|| Command {
-        op: crate::cib::Op::DeleteAll,
-        ..Command::delete_xpath(&xpath)
-    })
-}
-
 /// Whether an `in_ccm` or `crmd` value means online. Accepts both formats: a timestamp or 0, and
 /// `true`/`online` or their opposites. // rules/cluster §8.3
 fn is_set(value: &str) -> bool {

@@ -35,6 +35,7 @@ mod foreign_operations;
 mod interrupted;
 mod invariants;
 mod late_fencing;
+mod legacy;
 mod membership;
 mod moves;
 mod operator_fencing;
@@ -52,6 +53,7 @@ mod waves;
 use backoff::{PlanReason, RepeatTracker, SHUTDOWN_RETRY_MS};
 use interrupted::InterruptedCommand;
 use late_fencing::LateFencing;
+pub use legacy::use_lifecycle;
 use ownership_check::{OwnershipCheck, is_pre_notification};
 use planning::PlanRequest;
 #[doc(hidden)]
@@ -89,8 +91,8 @@ pub struct CoordinatorMachine {
     fenced_incarnations: BTreeMap<NodeId, u64>,
     /// Completed fencing that covers a rebooted node until the node is used.
     late_fencing: BTreeMap<NodeId, LateFencing>,
-    /// The target of each operator's fencing in progress, and until when it is awaited.
-    operator_fencing: BTreeMap<String, (NodeId, Mono)>,
+    /// The lifecycle record's fencing in progress, and until when it is awaited.
+    operator_fencing: BTreeMap<String, (crate::lifecycle::FencingRequest, Mono)>,
     /// The members whose removal this daemon has seen.
     removed_members: BTreeSet<NodeId>,
     /// The lease-expiry policy that each node reported.
@@ -128,6 +130,8 @@ pub struct CoordinatorMachine {
     /// Whether starts are checked against the ownership record. This requires that all members
     /// maintain the record.
     checks_ownership: bool,
+    /// Whether the cluster level allows lifecycle transitions.
+    has_lifecycle: bool,
     /// Whether the last transition ended with actions that the ownership record blocks.
     is_blocked: bool,
     /// Ownership entries, as (node, resource), that have blocked an action. The resource of each
@@ -225,6 +229,7 @@ impl CoordinatorMachine {
             abandoned: BTreeMap::new(),
             interrupted: Vec::new(),
             checks_ownership: false,
+            has_lifecycle: false,
             is_blocked: false,
             probed_again: BTreeSet::new(),
             votes: None,
@@ -428,6 +433,7 @@ impl CoordinatorMachine {
         };
         match (purpose, result) {
             (WritePurpose::Confirms(at) | WritePurpose::Fenced(_, Some(at)), Ok(())) => {
+                self.announce_approval(at, effects);
                 self.confirm(at)
             }
             (WritePurpose::BeforeFencing(key, target), result) => {

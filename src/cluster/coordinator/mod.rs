@@ -45,3 +45,5 @@ pub use types::{
 };
 #[doc(hidden)]
 pub use types::{Startup, TimeWithoutLease};
+#[doc(hidden)]
+pub use {driver::announce_lifecycle, machine::use_lifecycle};

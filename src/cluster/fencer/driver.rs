@@ -3,18 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
 
 use crate::clock::{self, Mono};
 use crate::counts;
 use crate::terms::{NodeName, Term};
 
 use super::agent::{self, FenceAgentEnv};
-use super::machine::Machine;
+use super::log::LogWrite;
+use super::machine::{Machine, log_of};
 use super::step::Now;
 use super::types::{
     Action, AgentRun, Effect, Event, Failure, FencerToolRequest, Message, OpId, Outcome, Record,
@@ -59,6 +61,29 @@ pub struct Handle {
     events: mpsc::Sender<Event>,
     tools: Arc<PendingReplies>,
     history: watch::Receiver<Arc<Vec<Record>>>,
+    log: Arc<OnceLock<Arc<dyn LogWriter>>>,
+}
+
+/// The fencer's access to the Raft log.
+#[doc(hidden)]
+#[async_trait::async_trait]
+pub trait LogWriter: Send + Sync {
+    /// Whether the log orders the coordinator's fencing now.
+    fn is_used(&self) -> bool;
+    /// Retries a write until the log has decided, and returns whether it was accepted.
+    async fn write(&self, write: &LogWrite) -> bool;
+}
+
+impl std::fmt::Debug for dyn LogWriter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("LogWriter")
+    }
+}
+
+/// Gives a fencer its access to the log. Only the first call has an effect.
+#[doc(hidden)]
+pub fn connect_log(fencer: &Handle, log: Arc<dyn LogWriter>) {
+    fencer.log.get_or_init(|| log);
 }
 
 impl Handle {
@@ -134,7 +159,10 @@ pub fn start_with_term(
     let (out, outbox) = mpsc::unbounded_channel();
     let (history_sender, history) = watch::channel(Arc::default());
     let tools = Arc::new(PendingReplies::default());
+    let log = Arc::default();
     let driver = FencerDriver {
+        log: Arc::clone(&log),
+        writes: JoinSet::new(),
         node: config.node.clone(),
         began: BTreeMap::new(),
         machine: Machine::new(config.node, rand::random()),
@@ -152,6 +180,7 @@ pub fn start_with_term(
         events,
         tools,
         history,
+        log,
     };
     (handle, outbox)
 }
@@ -162,6 +191,8 @@ pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<FencerOutput>) 
 }
 
 struct FencerDriver {
+    log: Arc<OnceLock<Arc<dyn LogWriter>>>,
+    writes: JoinSet<(bool, LogWrite)>,
     node: NodeName,
     /// Start times of the open operations that this node owns.
     began: BTreeMap<OpId, Mono>,
@@ -188,6 +219,10 @@ impl FencerDriver {
                     Some(event) => Some(event),
                     None => return,
                 },
+                Some(Ok((is_accepted, write))) = self.writes.join_next() => {
+                    log_of(&mut self.machine).on_written(Mono::now(), &write, is_accepted);
+                    Some(Event::Tick)
+                }
                 () = sleep(wake) => Some(Event::Tick),
             };
             if let Some(event) = event {
@@ -209,10 +244,17 @@ impl FencerDriver {
             wall_ms: clock::wall_ms(),
             random: rand::random(),
         };
+        log_of(&mut self.machine).is_used = self.log.get().is_some_and(|it| it.is_used());
         let newest_term = Term(self.newest_term.load(Ordering::SeqCst));
         self.machine
             .step(now, Event::TermSeen(newest_term), &mut effects);
         self.machine.step(now, event, &mut effects);
+        for write in log_of(&mut self.machine).take_writes() {
+            if let Some(log) = self.log.get().cloned() {
+                self.writes
+                    .spawn(async move { (log.write(&write).await, write) });
+            }
+        }
 
         let mut changed = false;
         for effect in effects {

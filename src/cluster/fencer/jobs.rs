@@ -6,6 +6,7 @@
 //!   start, monitor ─────────► monitor ────────┴─► queue of the device ──► agent ──► answer
 //! ```
 
+mod arming;
 mod cancellation;
 mod confirmation;
 mod power;
@@ -63,6 +64,7 @@ pub(super) struct Jobs {
     pub(super) seems_off: BTreeSet<NodeName>,
     power_ons: Vec<power_on::PowerOn>,
     next: u64,
+    pub(super) log: super::log::FencingLog,
 }
 
 #[derive(Debug)]
@@ -111,6 +113,7 @@ struct Job {
     fenced_target: Option<Target>,
     /// Set for a fencing job of another node's operation.
     confirmation: Option<Confirmation>,
+    arming: Option<arming::Arming>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -326,6 +329,7 @@ impl Jobs {
             began: None,
             run: None,
             fenced_target: None,
+            arming: None,
         });
     }
 
@@ -395,6 +399,7 @@ impl Jobs {
             began: None,
             run: None,
             fenced_target: None,
+            arming: None,
             confirmation: None,
         });
     }
@@ -448,7 +453,7 @@ impl Jobs {
             let longest_ms = (job.timeout_ms - used) / 4;
             job.backoff = Some((now.mono.plus(backoff_ms.min(longest_ms)), backoff_ms));
             job.attempts_left -= 1;
-            job.run = None;
+            (job.run, job.arming) = (None, None);
             return;
         }
         let job = self.jobs.remove(at);
@@ -681,6 +686,7 @@ impl Jobs {
 
     fn start_ready_jobs(&mut self, now: Now, out: &mut StepOutput) {
         self.fail_expired_jobs(now, out);
+        self.drop_refused_jobs(now, out);
         // Fencing has priority over other jobs for the device.
         let mut order: Vec<usize> = (0..self.jobs.len()).collect();
         order.sort_by_key(|at| !matches!(self.jobs[*at].kind, JobKind::Fence { .. }));
@@ -692,19 +698,25 @@ impl Jobs {
             let Some(registered) = self.devices.get(&job.device) else {
                 continue;
             };
-            let same = |other: &&Job| other.run.is_some() && other.device == job.device;
+            let yields = !matches!(job.kind, JobKind::Fence { .. });
+            let same = |other: &&Job| {
+                (other.run.is_some() || yields && other.arming.is_some())
+                    && other.device == job.device
+            };
             let running = self.jobs.iter().filter(same).count();
             if registered
                 .device
                 .action_limit()
                 .is_some_and(|limit| running >= limit)
             {
+                self.jobs[at].arming = None;
                 continue;
             }
-            if !self.jobs[at].ensure_confirmed(now.mono, out) {
+            if !self.ensure_permitted(at, now.mono, out) {
                 continue;
             }
             let job = &self.jobs[at];
+            let registered = &self.devices[&job.device];
             let target = job.target.as_ref().map(NodeName::as_str);
             let features = self.features_of(&registered.device);
             let (action, input) = registered.device.agent_input(&job.action, target, features);
@@ -756,7 +768,10 @@ impl Jobs {
     fn fail_expired_jobs(&mut self, now: Now, out: &mut StepOutput) {
         let is_late = |job: &mut Job| {
             let fences = matches!(job.kind, JobKind::Fence { .. });
-            fences && job.run.is_none() && now.mono >= job.not_before.plus(job.timeout_ms)
+            fences
+                && job.run.is_none()
+                && job.arming.is_none()
+                && now.mono >= job.not_before.plus(job.timeout_ms)
         };
         let late: Vec<Job> = self.jobs.extract_if(.., is_late).collect();
         for job in late {

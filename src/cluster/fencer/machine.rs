@@ -2,6 +2,9 @@
 //! other nodes' operations. It sends the same messages to itself as to its peers, so local and
 //! remote requests share one code path.
 
+mod legacy;
+mod two_node;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::clock::Mono;
@@ -9,7 +12,8 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Term};
 
 use super::history::History;
-use super::jobs::{Jobs, SUSPENDED_AFTER_MS};
+use super::jobs::Jobs;
+use super::log::FencingLog;
 use super::operation::{MANUAL_CONFIRMATION_DELEGATE, Operation, WATCHDOG_DEVICE};
 use super::step::{Now, StepOutput};
 use super::tool_requests::ToolRequests;
@@ -24,16 +28,6 @@ use super::types::{
 const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = [COORDINATOR_CLIENT, TWO_NODE_CLIENT];
 const TWO_NODE_CLIENT: &str = "two-node";
 const COORDINATOR_CLIENT: &str = "coordinator";
-
-/// Interval between ticks while a coordinator's operation is open, to detect a suspension.
-const SUSPENSION_CHECK_MS: u64 = 100;
-
-/// A gap between steps in which another coordinator may have been elected.
-const SHORT_SUSPENSION_MS: u64 = 300;
-
-/// How long no agent starts after a short suspension, so that the node can first learn of a new
-/// term, of its lost majority, or of the target's return.
-const RESUME_DELAY_MS: u64 = 200;
 
 /// The fencer of one node.
 #[derive(Debug)]
@@ -50,14 +44,13 @@ pub struct Machine {
     pub(super) jobs: Jobs,
     operations: Vec<Operation>,
     pub(super) history: History,
-    /// When an operator or the coordinator on this node last fenced each node, unless it has been
-    /// heard since.
-    last_fenced: BTreeMap<NodeName, (Mono, Record)>,
+    /// When and how this node last fenced each node, unless it has been heard since.
+    last_fenced: BTreeMap<NodeName, (Mono, two_node::LastFencing)>,
     pub(super) tools: ToolRequests,
     next_op: u64,
     next_request_id: u64,
     stepped_at: Mono,
-    /// The end of the latest [`RESUME_DELAY_MS`].
+    /// Until when no agent starts after a suspension.
     resumes_at: Mono,
 }
 
@@ -97,21 +90,7 @@ impl Machine {
             next_request_id: &mut next_request_id,
         };
         let (revision, term) = (self.history.revision(), self.newest);
-        if self.jobs.has_overslept(self.stepped_at, now.mono) {
-            let reason = "the daemon that was to run the device was suspended";
-            self.jobs.abandon_coordinator_jobs(now, reason, &mut out);
-        }
-        if now.mono.since(self.stepped_at) > SUSPENSION_CHECK_MS + SUSPENDED_AFTER_MS {
-            // Another coordinator may have taken over, and the target may have returned.
-            let open = self.operations.iter_mut();
-            open.filter(|op| op.is_only_for(&[COORDINATOR_CLIENT]))
-                .for_each(|op| op.withdraw(now, &mut out));
-        }
-        // A delay is never extended, so that an overloaded node still makes progress.
-        let is_late = now.mono.since(self.stepped_at) > SHORT_SUSPENSION_MS;
-        if is_late && self.has_coordinator_operation() && self.stepped_at >= self.resumes_at {
-            self.resumes_at = now.mono.plus(RESUME_DELAY_MS);
-        }
+        self.handle_suspension(now, &mut out);
         self.handle_event(now, event, &mut out);
         // A cancellation of a local job must arrive before the job can start.
         while let Some(message) = out.local_messages.pop_front() {
@@ -124,6 +103,7 @@ impl Machine {
             for operation in &mut self.operations {
                 let target = &operation.request.target;
                 operation.target_renews = self.renewing.iter().any(|it| same_node(it, target));
+                operation.follow_log(now.mono, &mut self.jobs.log);
                 operation.advance(now, self.resumes_at, &mut out);
             }
             let open = self.operations.len();
@@ -135,6 +115,9 @@ impl Machine {
                 None => break,
             }
         }
+        self.jobs.close_log_entries(&Vec::from_iter(
+            self.operations.iter().filter_map(Operation::log_entry),
+        ));
         self.reply_with_history(now, &mut out);
         if self.history.revision() != revision {
             out.push_effect(Effect::Changed);
@@ -163,10 +146,6 @@ impl Machine {
         }
     }
 
-    fn has_coordinator_operation(&self) -> bool {
-        (self.operations.iter()).any(|op| op.is_only_for(&[COORDINATOR_CLIENT]))
-    }
-
     /// Returns the next time at which a timer expires.
     pub fn next_wake(&self, now: Mono) -> Option<Mono> {
         if self.stepped_at < self.resumes_at {
@@ -175,9 +154,7 @@ impl Machine {
         let operations = self.operations.iter().filter_map(Operation::next_wake);
         // A job whose delay has ended since the last step still needs a tick.
         let others = self.jobs.next_wake(now.min(self.stepped_at)).into_iter();
-        let check = self
-            .has_coordinator_operation()
-            .then(|| self.stepped_at.plus(SUSPENSION_CHECK_MS));
+        let check = self.next_suspension_check();
         let timers = operations.chain(others).chain(check);
         timers.chain(self.tools.next_wake()).min()
     }
@@ -255,7 +232,7 @@ impl Machine {
         }
     }
 
-    fn fence(&mut self, now: Now, request: Request, out: &mut StepOutput) {
+    fn fence(&mut self, now: Now, mut request: Request, out: &mut StepOutput) {
         if let Some(term) = request.term {
             if term < self.newest && !seeded(Bug::OldFenceAccepted) {
                 let failure = Failure::OldTerm {
@@ -272,7 +249,11 @@ impl Machine {
             }
             self.on_term_seen(term, out);
         }
-        if let Some(record) = self.recent_success(now, &request) {
+        let recent = match &*request.client {
+            TWO_NODE_CLIENT => self.apply_last_fencing(now.mono, &mut request),
+            _ => self.recent_success(now, &request),
+        };
+        if let Some(record) = recent {
             tracing::info!(
                 node = %request.target,
                 operation = %record.op,
@@ -353,11 +334,6 @@ impl Machine {
 
     /// Returns a successful operation that is recent enough to satisfy this request.
     fn recent_success(&self, now: Now, request: &Request) -> Option<Record> {
-        if request.client == TWO_NODE_CLIENT {
-            // The history does not show whether the target has restarted since.
-            let (at, record) = self.last_fenced.get(&request.target)?;
-            return (now.mono.since(*at) < request.tolerance_ms).then(|| record.clone());
-        }
         let is_recent = |record: &Record| {
             let age = now.wall_ms - record.completed_ms.unwrap_or(0);
             u64::try_from(age).is_ok_and(|age| age < request.tolerance_ms)
@@ -598,10 +574,7 @@ impl Machine {
             let record = op.record(now);
             self.publish(record.clone(), out);
             self.follow_up_reboot(&op);
-            if op.request.client != TWO_NODE_CLIENT && op.has_ended_known_incarnation() {
-                let fenced = (now.mono, record.clone());
-                self.last_fenced.insert(record.target.clone(), fenced);
-            }
+            self.note_last_fencing(now.mono, &op, &record);
             let outcome = op.end.expect("only finished operations get here");
             let (node, operation) = (&op.request.target, &op.id);
             match &outcome.result {
@@ -678,6 +651,11 @@ impl Machine {
             );
         }
     }
+}
+
+/// Returns the part of a fencer that its driver connects to Raft.
+pub fn log_of(machine: &mut Machine) -> &mut FencingLog {
+    &mut machine.jobs.log
 }
 
 /// Returns the result for a request that names a later incarnation of the target than the operation

@@ -11,6 +11,8 @@
 mod types;
 
 mod jobs;
+#[doc(hidden)]
+pub mod log;
 mod machine;
 mod operation;
 mod step;
@@ -31,6 +33,8 @@ pub(crate) mod device_test;
 pub mod driver;
 
 pub use machine::Machine;
+#[doc(hidden)]
+pub use machine::log_of;
 pub use operation::{MANUAL_CONFIRMATION_DELEGATE, WATCHDOG_AGENT};
 pub(crate) use race::RaceDelay;
 pub use sbd_check::AGENT as SBD_AGENT;

@@ -6,12 +6,15 @@
 //!       └──────► Watchdog: no device, but the node resets itself ──► Done
 //! ```
 
+mod logged;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::clock::Mono;
 use crate::terms::{NodeName, RscId};
 
 use super::choose::{PeerCapabilities, PeerSelector, find_capability};
+use super::log::EntryState;
 use super::step::{Now, StepOutput};
 use super::topology::{self, Step};
 use super::types::{
@@ -58,17 +61,20 @@ pub(super) struct Operation {
     pub(super) id: OpId,
     /// Start time, as Unix time in milliseconds.
     pub(super) begun_ms: i64,
+    pub(super) begun_at: Mono,
     pub(super) request: Request,
     /// Identical later requests, which get the same result.
     pub(super) waiters: Vec<Request>,
     /// The target's incarnation when the operation began, according to the CIB.
     pub(super) target_incarnation: u64,
     /// Whether the target has restarted after a device may have acted, whatever the CIB says.
-    has_target_restarted: bool,
+    pub(super) has_target_restarted: bool,
     /// Requests that arrived after a device may have acted and the target had rejoined. The device's
     /// success proves nothing about the target's new incarnation.
     pub(super) late_requests: Vec<Request>,
     phase: Phase,
+    /// `None` unless the log orders this operation.
+    log_state: Option<EntryState>,
     responses: PeerCapabilities,
     /// The fencer incarnation that each peer sent in its response.
     incarnations: BTreeMap<NodeName, FencerIncarnation>,
@@ -153,6 +159,7 @@ impl Operation {
         Self {
             id,
             begun_ms: now.wall_ms,
+            begun_at: now.mono,
             delay: request.delay,
             query_until: now.mono.plus(with_margin(request.timeout_ms)),
             requery_at: None,
@@ -164,6 +171,7 @@ impl Operation {
             has_target_restarted: false,
             late_requests: Vec::new(),
             phase: Phase::Querying,
+            log_state: None,
             responses: PeerCapabilities::new(),
             incarnations: BTreeMap::new(),
             unanswered,
@@ -280,12 +288,10 @@ impl Operation {
         self.has_target_restarted |= self.phase != Phase::Querying;
     }
 
-    /// Whether a device has fenced the target, which has not been seen to restart meanwhile.
-    pub(super) fn has_ended_known_incarnation(&self) -> bool {
+    /// Whether a device has fenced the target.
+    pub(super) fn has_fenced(&self) -> bool {
         let by_device = |end: &Outcome| end.result.is_ok() && self.delegate.is_some();
-        self.request.action.kills()
-            && !self.has_target_restarted
-            && self.end.as_ref().is_some_and(by_device)
+        self.request.action.kills() && self.end.as_ref().is_some_and(by_device)
     }
 
     /// Merges an identical request for this incarnation of the target. The new requester needs a
@@ -338,7 +344,7 @@ impl Operation {
             if self.requery_at.take_if(|at| *at <= now.mono).is_some() {
                 self.requery(now, out);
             }
-            if self.requery_at.is_none() {
+            if self.requery_at.is_none() && self.log_state != Some(EntryState::Writing) {
                 self.try_begin(now);
             }
         }
@@ -420,6 +426,7 @@ impl Operation {
     /// Returns the next time at which a timer expires.
     pub(super) fn next_wake(&self) -> Option<Mono> {
         let phase = match self.phase {
+            Phase::Querying if self.log_state == Some(EntryState::Writing) => None,
             Phase::Querying => Some(self.requery_at.unwrap_or(self.query_until)),
             Phase::Watchdog(wait) => Some(wait.next_wake()),
             Phase::Executing => self.current.as_ref().map(|current| current.until),
@@ -585,7 +592,7 @@ impl Operation {
                 return 0;
             };
             let ms = |map: &BTreeMap<Action, u64>| map.get(&action).copied().unwrap_or(0);
-            ms(&c.timeout_ms) + ms(&c.delay_ms)
+            ms(&c.timeout_ms) + ms(&c.delay_ms) + self.arming_ms()
         };
         let requested = match self.request.delay {
             PriorityDelay::Add(ms) => ms,
@@ -714,11 +721,14 @@ impl Operation {
         } else {
             0
         };
-        let duration_ms = ms(c.map(|c| &c.timeout_ms)) + ms(c.map(|c| &c.delay_ms)) + requested;
+        let duration_ms = ms(c.map(|c| &c.timeout_ms))
+            + ms(c.map(|c| &c.delay_ms))
+            + requested
+            + self.arming_ms();
         let request_id = out.next_request_id();
         let run = DeviceRunRequest {
             ask: request_id,
-            term: self.request.term,
+            term: self.term_for(&step),
             life: self.incarnations.get(&peer).copied().unwrap_or_default(),
             op: self.id.clone(),
             device: step.device.clone(),
@@ -757,7 +767,7 @@ impl Operation {
         let Some(current) = self.current.take() else {
             return;
         };
-        if self.withdrawn {
+        if self.withdrawn || self.log_state.is_some() && self.is_for_coordinator() {
             return self.fail(Failure::withdrawn());
         }
         // A new request was merged into the operation while the cancellation was in transit.

@@ -1,5 +1,5 @@
-//! Transitions of a node's lifecycle that the Raft log orders, from cluster level 4: the departure
-//! of a voter, an operator's fencing, and the removal of a vote. See `docs/design/lifecycle.md`.
+//! Transitions of a node's lifecycle that the Raft log orders, from cluster level 4: joins, shutdowns,
+//! fencing, and the removal of a vote. See `docs/design/lifecycle.md`.
 //!
 //! Inputs: a [`Transition`], the CIB and the voters at its position in the log.
 //! Outputs: the next [`Record`], or a `Rejection`.
@@ -11,7 +11,7 @@
 mod record;
 mod transition;
 
-pub use record::{FencingRequest, Proof, Record};
+pub use record::{FencingRequest, Hold, Proof, Record};
 pub(crate) use transition::{Entry, Rejection};
 pub use transition::{Transition, VoteRemoval};
 

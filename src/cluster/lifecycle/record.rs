@@ -5,6 +5,7 @@
 //! <lifecycle ends-quorum="true">
 //!   <absent node-id="3" incarnation="71"/>
 //!   <prepared node-id="1"/>
+//!   <operation request="h1.9c.1" node-id="2"/>
 //!   <fencing request="admin-5f" node-id="2" requester="1" incarnation="12" timeout-ms="240000"/>
 //!   <proof node-id="2" incarnation="40" delegate="h1"/>
 //! </lifecycle>
@@ -33,13 +34,16 @@ pub struct Record {
     pub ends_quorum: bool,
     /// The nodes that have extended their stop budgets for the end of quorum.
     pub prepared: BTreeSet<NodeId>,
-    /// Operators' fencing requests in progress, by their ids.
+    /// The coordinator's fencing operations that may start an agent, by their ids. Until one has,
+    /// each names the member whose join withdraws it.
+    pub operations: BTreeMap<String, Option<NodeId>>,
+    /// Operators' requests and the coordinator's fence agents in progress, by their ids.
     pub fencing: BTreeMap<String, FencingRequest>,
     /// The results that the coordinator has yet to enter in a `node_state`.
     pub proofs: BTreeSet<Proof>,
 }
 
-/// An operator's request to fence a member.
+/// An operator's request to fence a member, or one run of an agent for the coordinator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencingRequest {
     /// The node to fence.
@@ -50,6 +54,20 @@ pub struct FencingRequest {
     pub incarnation: u64,
     /// How long the coordinator waits for the result.
     pub timeout_ms: u64,
+    /// Which of the coordinator's actions on the target wait.
+    #[serde(default)]
+    pub holds: Hold,
+}
+
+/// The actions on a node that wait for a [`FencingRequest`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Hold {
+    /// Its fencing, which would reboot the node again, or which an unfencing could undo.
+    #[default]
+    Fencing,
+    /// All others, because the device may still act.
+    Use,
 }
 
 /// The statement of a device or an operator that a node is down.
@@ -95,6 +113,13 @@ impl Record {
     }
 
     fn read_entry(&mut self, entry: &Element) -> Option<()> {
+        if entry.is("operation") {
+            self.operations.insert(
+                entry.get("request")?.into(),
+                number(entry, "node-id").map(NodeId),
+            );
+            return Some(());
+        }
         let (node, incarnation) = (
             NodeId(number(entry, "node-id")?),
             number(entry, "incarnation"),
@@ -108,6 +133,11 @@ impl Record {
                     requester: NodeId(number(entry, "requester")?),
                     incarnation: incarnation?,
                     timeout_ms: number(entry, "timeout-ms")?,
+                    holds: if entry.has("holds-use") {
+                        Hold::Use
+                    } else {
+                        Hold::Fencing
+                    },
                 };
                 self.fencing.insert(entry.get("request")?.into(), request);
             }
@@ -134,12 +164,24 @@ impl Record {
                 .with("request", id)
                 .with("requester", it.requester.to_string())
                 .with("timeout-ms", it.timeout_ms.to_string())
+                .with_some("holds-use", (it.holds == Hold::Use).then_some("true"))
+        });
+        let operations = self.operations.iter().map(|(id, node)| {
+            Element::new("operation")
+                .with("request", id)
+                .with_some("node-id", node.map(|it| it.to_string()))
         });
         let proofs = (self.proofs.iter())
             .map(|it| entry("proof", it.node, it.incarnation).with("delegate", &it.delegate));
         let element = Element::new(RECORD_TAG)
             .with_some("ends-quorum", self.ends_quorum.then_some("true"))
-            .with_children(absent.chain(prepared).chain(fencing).chain(proofs));
+            .with_children(
+                absent
+                    .chain(prepared)
+                    .chain(operations)
+                    .chain(fencing)
+                    .chain(proofs),
+            );
         let mut commands = vec![Command::delete_xpath(&format!("/cib/status/{RECORD_TAG}"))];
         if element.has_children() {
             commands.push(Command::create("status", element));

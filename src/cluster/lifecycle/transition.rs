@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::record::{FencingRequest, Proof, Record};
-use super::{RECORD_TAG, is_in_service, node_state};
+use super::{RECORD_TAG, is_in_service, joined_incarnation, node_state};
 use crate::cib::{Cib, Command, Op, Target};
 use crate::terms::NodeId;
 use crate::xml::Element;
@@ -17,6 +17,25 @@ use crate::xml::Element;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Transition {
+    /// The same transaction records a node as online.
+    Join {
+        /// The node.
+        node: NodeId,
+        /// The incarnation that joins, or responds again.
+        incarnation: u64,
+        /// The incarnation that had joined before.
+        previous: Option<u64>,
+    },
+    /// The same transaction records the shutdown request of this incarnation.
+    Drain(NodeId, Option<u64>),
+    /// The same transaction records that this incarnation may exit.
+    Approve(NodeId, Option<u64>),
+    /// The coordinator's fencing operation with this id begins. Its target is named if it is a member.
+    Request(String, Option<NodeId>),
+    /// A node is about to run an agent for that operation. [`Self::EndFencing`] ends the run.
+    Arm(String, Option<(String, FencingRequest)>),
+    /// The operation may start no further agent.
+    Withdraw(String),
     /// A voter is about to exit.
     Leave {
         /// The voter.
@@ -87,6 +106,12 @@ pub(crate) enum Rejection {
     /// The node has joined since the proposer found it down.
     #[error("the node has rejoined the cluster meanwhile; nothing was changed")]
     Rejoined,
+    /// The incarnation has been fenced, or has left.
+    #[error("the node's incarnation has ended")]
+    Ended,
+    /// The fencing operation is not open.
+    #[error("the fencing request has been withdrawn")]
+    Withdrawn,
     /// Another change of the voters came first.
     #[error("the voters have changed meanwhile; nothing was changed, so try again")]
     VotersChanged,
@@ -97,6 +122,12 @@ impl Transition {
     pub fn command(&self) -> Command {
         let json = serde_json::to_string(self).expect("it has no map with other keys than strings");
         Command::modify(RECORD_TAG, Element::new("transition").with("json", json))
+    }
+
+    /// Returns a write of `commands` that takes effect only with this transition.
+    pub fn with(&self, mut commands: Vec<Command>) -> Command {
+        commands.insert(0, self.command());
+        Command::transaction(commands)
     }
 }
 
@@ -161,6 +192,36 @@ impl Record {
         voters: &BTreeSet<NodeId>,
     ) -> Result<(), Rejection> {
         match transition {
+            Transition::Join {
+                node,
+                incarnation,
+                previous,
+            } => {
+                require(
+                    joined_incarnation(cib, node) == previous,
+                    Rejection::Rejoined,
+                )?;
+                let fenced =
+                    node_state(cib, node).and_then(|it| it.get("fenced-incarnation")?.parse().ok());
+                require(
+                    fenced != Some(incarnation) && !self.has_left(node, incarnation),
+                    Rejection::Ended,
+                )?;
+                self.operations.retain(|_, target| *target != Some(node));
+            }
+            Transition::Drain(node, incarnation) | Transition::Approve(node, incarnation) => {
+                require(
+                    joined_incarnation(cib, node) == incarnation,
+                    Rejection::Rejoined,
+                )?;
+            }
+            Transition::Request(id, target) => self.operations.extend([(id, target)]),
+            Transition::Arm(id, run) => {
+                // From now on only its owner withdraws it, so that no topology level ends halfway.
+                *self.operations.get_mut(&id).ok_or(Rejection::Withdrawn)? = None;
+                self.fencing.extend(run);
+            }
+            Transition::Withdraw(id) => drop(self.operations.remove(&id)),
             Transition::Leave {
                 node,
                 incarnation,

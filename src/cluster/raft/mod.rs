@@ -76,7 +76,7 @@ pub use ownership::EXECUTOR_CLIENTS;
 pub use quorum_override::{is_quorum_overridden, override_quorum, resume_quorum_override};
 pub use state::{State, voting_members};
 pub use store::{Identity, Store};
-pub use transitions::{propose_transition, remove_vote};
+pub use transitions::{own_state_command, propose_transition, remove_vote, trusted_command};
 pub use two_node::Phase as TwoNodePhase;
 pub use two_node_driver::{PeerLoss, TwoNodeRequest};
 pub(crate) use two_node_driver::{PeerVerdict, STALLED_DISK_MS};

@@ -7,11 +7,11 @@ use super::state::{State, membership_change, voting_members};
 use super::types::{Error, WriteResponse};
 use crate::cib::{Command, Origin};
 use crate::clock::wall_s;
-use crate::lifecycle::{Transition, VoteRemoval};
+use crate::lifecycle::{Transition, VoteRemoval, joined_incarnation};
 use crate::terms::NodeId;
 
 /// Returns a transition's command under a client name that only daemons can use.
-pub(super) fn trusted_command(transition: &Transition) -> Command {
+pub fn trusted_command(transition: &Transition) -> Command {
     transition.command().from(Origin {
         client: EXECUTOR_CLIENTS[0].into(),
         ..Origin::default()
@@ -27,6 +27,30 @@ pub async fn propose_transition(
     transition: &Transition,
 ) -> Result<WriteResponse, Error> {
     raft.propose(trusted_command(transition).at(wall_s())).await
+}
+
+/// Returns this node's write to its own `node_state`. From level 4, it is void once another
+/// incarnation has joined.
+pub fn own_state_command(
+    raft: &Raft,
+    transition: fn(NodeId, Option<u64>) -> Transition,
+    command: Command,
+) -> Command {
+    let (state, me) = (raft.local(), raft.node());
+    let origin = Origin {
+        node: state
+            .members
+            .get(&me)
+            .map(|it| it.name.to_string())
+            .unwrap_or_default(),
+        client: EXECUTOR_CLIENTS[0].into(),
+        ..Origin::default()
+    };
+    let command = match has_lifecycle(&state) {
+        true => transition(me, joined_incarnation(&state.cib, me)).with(vec![command]),
+        false => command,
+    };
+    command.from(origin).at(wall_s())
 }
 
 /// Takes a member's vote away or removes it, unless the voters have changed since `checked`.

@@ -10,9 +10,11 @@ use tokio::time::timeout;
 use super::Service;
 use crate::cib::status::node_state::NodeState;
 use crate::fencer::{self, MANUAL_CONFIRMATION_DELEGATE};
-use crate::lifecycle::{FencingRequest, Proof, Record, Transition, is_awaited, joined_incarnation};
+use crate::lifecycle::{
+    FencingRequest, Hold, Proof, Record, Transition, is_awaited, joined_incarnation,
+};
 use crate::outcome::{Failure, check_accepted, write_failure};
-use crate::raft::{self, Raft, propose_transition};
+use crate::raft::{Raft, propose_transition};
 use crate::rpc::{PeerRequest, PeerResponse};
 use crate::terms::{CrmExit, NodeId, NodeName};
 
@@ -27,8 +29,7 @@ const END_ATTEMPTS: u32 = 3;
 pub(crate) fn logged_target(raft: &Raft, target: &NodeName) -> Option<NodeId> {
     let state = raft.local();
     let member = state.member_named(target.as_str())?;
-    let is_logged = raft::has_lifecycle(&state) && raft.two_node().is_none();
-    (is_logged && member.role.runs_resources()).then_some(member.id)
+    (crate::fencing_log::is_used(raft) && member.role.runs_resources()).then_some(member.id)
 }
 
 /// An operator's fencing between its two transitions.
@@ -51,6 +52,7 @@ impl LoggedFencing {
                 requester: raft.node(),
                 incarnation,
                 timeout_ms: result_timeout_ms(request),
+                holds: Hold::Fencing,
             },
             target_incarnation: joined_incarnation(&raft.local().cib, target),
         })

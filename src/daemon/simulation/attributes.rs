@@ -28,7 +28,7 @@ impl World {
     pub(super) fn attribute_time(&self, n: usize) -> CurrentTime {
         CurrentTime {
             mono: self.nodes[n].local_time(self.now),
-            wall_ms: self.wall_ms() as u64,
+            wall_ms: self.wall_ms(n) as u64,
         }
     }
 

@@ -121,9 +121,13 @@ impl World {
         if let Some(violation) = self.unrecorded_boot() {
             return Some(violation);
         }
+        let leader = self
+            .survivors()
+            .find(|n| self.nodes[*n].view.leadership.mine)
+            .unwrap_or(0);
         let input = policy::Input {
             causes: false,
-            ..policy::Input::at(self.wall_s())
+            ..policy::Input::at(self.wall_s(leader))
         };
         let (one, two) = (
             policy::schedule(any.cib().root(), &input),

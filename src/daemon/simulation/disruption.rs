@@ -105,7 +105,7 @@ impl World {
 
     /// Marks a remote node as lost if, in the CIB of coordinator `n`, no member may connect to it.
     pub(super) fn track_unhosted_remote(&mut self, n: usize, remote: usize) {
-        let facts = facts::read(self.nodes[n].cib().root(), &input_at(self.wall_s()));
+        let facts = facts::read(self.nodes[n].cib().root(), &input_at(self.wall_s(n)));
         let may_host = |m: usize| {
             let node = facts.node_by_name(self.nodes[m].name.as_str());
             node.map(|it| &facts.nodes[it]).is_some_and(|it| {

@@ -31,7 +31,7 @@ impl World {
         }
         let now = node::Now {
             mono,
-            wall_s: self.wall_s(),
+            wall_s: self.wall_s(n),
             utc_offset_s: 0,
             cib: node.cib().clone(),
             index: node.view.state.index,
@@ -177,7 +177,7 @@ impl World {
     }
 
     pub(super) fn step_coordinator(&mut self, n: usize, event: coordinator::Event) {
-        let (mono, wall) = (self.nodes[n].local_time(self.now), self.wall_s());
+        let (mono, wall) = (self.nodes[n].local_time(self.now), self.wall_s(n));
         let mut effects = Vec::new();
         let begun = self.start_leader_cpu_timer(n);
         self.nodes[n]
@@ -276,13 +276,13 @@ impl World {
             client: client.into(),
             ..cib::Origin::default()
         };
-        command.from(origin).at(self.wall_s())
+        command.from(origin).at(self.wall_s(n))
     }
 
     pub(super) fn step_executor(&mut self, n: usize, event: executor::Event) {
         let now = executor::Now {
             mono: self.nodes[n].local_time(self.now),
-            wall_s: self.wall_s(),
+            wall_s: self.wall_s(n),
         };
         let requested = self.requested_operation(n, &event);
         let mut effects = Vec::new();
@@ -353,7 +353,8 @@ impl World {
     }
 
     pub(super) fn step_fencer(&mut self, n: usize, event: fencer::Event) {
-        let (random, wall_ms) = (self.next_random(), self.wall_ms());
+        let is_logged = self.with_raft(n, crate::fencing_log::is_used) == Some(true);
+        let (random, wall_ms) = (self.next_random(), self.wall_ms(n));
         let node = &mut self.nodes[n];
         let now = fencer::Now {
             mono: node.local_time(self.now),
@@ -361,7 +362,15 @@ impl World {
             random,
         };
         let mut effects = Vec::new();
+        fencer::log_of(&mut node.daemon.fencer).is_used = is_logged;
         node.daemon.fencer.step(now, event, &mut effects);
+        for write in fencer::log_of(&mut node.daemon.fencer).take_writes() {
+            let incarnation = self.nodes[n].daemon.presence.snapshot(now.mono).incarnation;
+            self.spawn(n, |raft| async move {
+                let is_accepted = crate::fencing_log::write(&raft, &write, incarnation).await;
+                Some(DaemonEvent::FencingWritten(write, is_accepted))
+            });
+        }
         for effect in effects {
             use fencer::Effect;
             match effect {

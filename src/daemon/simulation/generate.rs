@@ -16,7 +16,7 @@ use crate::raft::Level;
 const STOP_TIMES_MS: [u64; 10] = [0, 0, 0, 500, 1_500, 3_000, 3_000, 6_000, 15_000, 60_000];
 
 /// Returns a random variant of the scenario, and its workload.
-pub(super) fn generate(random: &mut Random, base: Scenario) -> (Scenario, Workload) {
+pub(super) fn generate(random: &mut Random, base: Scenario, seed: u64) -> (Scenario, Workload) {
     let two_node = random.one_in(10);
     let (nodes, voters) = match two_node {
         true => (2, 2),
@@ -56,7 +56,12 @@ pub(super) fn generate(random: &mut Random, base: Scenario) -> (Scenario, Worklo
         true => Level::OWNERSHIP,
         false => Level::MAX_SUPPORTED,
     };
+    // A generator of its own, so that the seed in a saved script selects the same cluster.
+    let mut extras = Random::new(seed.rotate_left(32));
     let mut workload = Workload {
+        max_clock_skew_ms: extras.pick(&[0, 1_000, 15_000]),
+        has_option_rules: extras.one_in(4),
+        migratable: None,
         services: BTreeMap::new(),
         group: Vec::new(),
         orders: Vec::new(),
@@ -81,6 +86,8 @@ pub(super) fn generate(random: &mut Random, base: Scenario) -> (Scenario, Worklo
         workload.address_lease_ms = random.pick(&[None, Some(200), Some(250), Some(600)]);
         workload.addresses_skip_fencing = scenario.fencing && workload.address_lease_ms.is_some();
     }
+    let is_free = |id: &String| !workload.services[id].is_tied && !has_remote && extras.one_in(4);
+    workload.migratable = singles.into_iter().find(is_free);
     (scenario, workload)
 }
 

@@ -57,7 +57,7 @@ impl World {
         }
         let input = policy::Input {
             causes: false,
-            ..policy::Input::at(self.wall_s())
+            ..policy::Input::at(self.wall_s(super::node::node_index(leader.id)))
         };
         let graph = policy::schedule(leader.cib().root(), &input).graph;
         let is_of_service = |it: &Action| {

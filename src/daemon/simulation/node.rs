@@ -99,6 +99,8 @@ pub(super) struct Daemon {
     pub(super) unwritten: ReportQueue,
     pub(super) deliveries: BTreeMap<u64, Delivery>,
     pub(super) runs: BTreeMap<executor::RunId, (RscId, String)>,
+    /// The target of the running `migrate_to`.
+    pub(super) migration_target: Option<usize>,
     pub(super) fence_runs: Vec<fencer::RunId>,
     pub(super) is_fencing_history_changed: bool,
     /// The policy engine's cache between runs.
@@ -158,6 +160,7 @@ impl Daemon {
             unwritten: ReportQueue::new(id, &name),
             deliveries: BTreeMap::new(),
             runs: BTreeMap::new(),
+            migration_target: None,
             fence_runs: Vec::new(),
             is_fencing_history_changed: false,
             scheduler_cache: policy::SchedulerCache::default(),
@@ -417,6 +420,19 @@ impl World {
             DaemonEvent::VoterRecordWritten(voter_record) => {
                 self.nodes[n].voter_record = Some(voter_record);
                 self.step_presence(n, presence::Event::Noted);
+            }
+            DaemonEvent::FencingWritten(write, is_accepted) => {
+                self.trace(format_args!("{} {write:?}: {is_accepted}", n + 1));
+                let mono = self.nodes[n].local_time(self.now);
+                fencer::log_of(&mut self.nodes[n].daemon.fencer).on_written(
+                    mono,
+                    &write,
+                    is_accepted,
+                );
+                self.step_fencer(n, fencer::Event::Tick);
+            }
+            DaemonEvent::ShutdownRequested(is_recorded) => {
+                self.on_shutdown_requested(n, is_recorded)
             }
             DaemonEvent::Exit(how) => self.exit_daemon(n, how),
             DaemonEvent::Net(from, net) => self.on_network_message(n, from, net),

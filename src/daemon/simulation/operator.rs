@@ -311,7 +311,7 @@ impl World {
         let Some(spare) = self.nodes.iter().find(|it| it.standing == Standing::Spare) else {
             return;
         };
-        let (name, now_s) = (spare.name.clone(), self.wall_s());
+        let (name, now_s) = (spare.name.clone(), self.wall_s(n));
         let hash = self.next_id().to_string();
         let token = TokenRecord {
             hash: hash.clone(),

@@ -75,7 +75,7 @@ impl World {
     }
 
     pub(super) fn clock_of(&self, n: usize) -> Clock {
-        (self.nodes[n].local_time(self.now), self.wall_s())
+        (self.nodes[n].local_time(self.now), self.wall_s(n))
     }
 
     /// Starts Raft on a node. Returns false if its store does not open, which is a violation.
@@ -300,6 +300,7 @@ impl World {
             self.step_presence(n, presence::Event::Level(level.0));
             if level.0 >= crate::lifecycle::LEVEL {
                 self.nodes[n].daemon.machine.use_lifecycle();
+                crate::coordinator::use_lifecycle(&mut self.nodes[n].daemon.coordinator);
             }
             if level >= Level::OWNERSHIP {
                 self.step_node(n, Event::OwnershipKept);

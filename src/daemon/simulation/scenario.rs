@@ -318,6 +318,9 @@ impl Scenario {
             agent_sets_scores: false,
             has_remote: false,
             has_spare: false,
+            max_clock_skew_ms: 0,
+            has_option_rules: false,
+            migratable: None,
             first_level: if self.raised {
                 Level::FIRST
             } else {

@@ -41,6 +41,15 @@ impl World {
             self.checks.started.insert((n, rsc.clone()), self.now);
             self.check_active(&rsc);
         }
+        if task == "migrate_to" {
+            self.check_needless_stop(n, &rsc, &task);
+            let name = call
+                .params
+                .iter()
+                .find(|it| it.0.ends_with("migrate_target"));
+            self.nodes[n].daemon.migration_target =
+                name.and_then(|(_, it)| self.nodes.iter().position(|m| m.name == **it));
+        }
         let is_stop = matches!(task.as_str(), "stop" | "demote");
         let slow = self.faults.slow_agents && !is_stop;
         self.checks.agents_slow |= slow;
@@ -117,6 +126,15 @@ impl World {
             return;
         };
         let rsc = rsc.as_str();
+        let has_no_service = match task.as_str() {
+            "migrate_to" => ok && !self.migrate_service(n, rsc),
+            "migrate_from" => !self.checks.active_nodes(rsc).contains(&n),
+            _ => false,
+        };
+        if has_no_service {
+            self.record_agent_failure(n, false);
+        }
+        let ok = ok && !has_no_service;
         match (task.as_str(), ok) {
             // A monitor that fails has found that the service died.
             ("monitor", false) | ("stop", true) => self.end_service(n, rsc),
@@ -136,6 +154,31 @@ impl World {
         }
         let ended = executor::Event::Ended(run, executor::Outcome::done(rc));
         self.step_executor(n, ended);
+    }
+
+    /// Moves a running service to the target of its migration, and returns whether that was possible.
+    /// It needs neither the target's daemon nor its lease.
+    fn migrate_service(&mut self, n: usize, rsc: &str) -> bool {
+        let target = self.nodes[n].daemon.migration_target.take();
+        let is_possible = |m: &usize| {
+            self.nodes[*m].powered
+                && self.is_linked(n, *m)
+                && self.checks.active_nodes(rsc).contains(&n)
+                && [n, *m]
+                    .iter()
+                    .all(|it| !self.checks.without_storage.contains(it))
+        };
+        let Some(target) = target.filter(is_possible) else {
+            return false;
+        };
+        self.end_service(n, rsc);
+        self.count_fault("operator: live migration", target);
+        self.checks.active.insert((rsc.to_owned(), target), false);
+        self.checks
+            .started
+            .insert((target, rsc.to_owned()), self.now);
+        self.check_active(rsc);
+        true
     }
 
     /// Kills a hung agent. The agent call has had no effect on the resource.

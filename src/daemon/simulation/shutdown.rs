@@ -7,14 +7,12 @@ use std::time::Duration;
 
 pub(super) use self::state::{DaemonExit, Shutdown};
 use super::world::{DaemonEvent, World};
-use super::writes::Waiter;
-use crate::cib::status::attribute;
-use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
+use crate::cib::status::node_state::NodeIdentity;
 use crate::executor;
 use crate::node::Event;
 use crate::stop::{
     ShutdownOutcome, ShutdownProgress, ShutdownSnapshot, ShutdownStep, UnmanagedCache, depart,
-    find_unfulfilled, find_unprobed, has_shutdown_request,
+    find_unfulfilled, find_unprobed, has_shutdown_request, record,
 };
 use crate::terms::Verb;
 
@@ -55,9 +53,11 @@ impl World {
         let node = &self.nodes[n];
         let identity = NodeIdentity::new(node.id, node.name.clone());
         let lease = node.daemon.presence.snapshot(node.local_time(self.now));
-        let request = attribute::request_shutdown(&identity, lease.incarnation, self.wall_s());
-        let request = self.with_origin(n, request, "systole");
-        self.write(n, request, None, Waiter::Shutdown);
+        let wall_s = self.wall_s(n);
+        self.spawn(n, |raft| async move {
+            let is_recorded = record::request(&raft, &identity, lease.incarnation, wall_s).await;
+            Some(DaemonEvent::ShutdownRequested(is_recorded))
+        });
     }
 
     pub(super) fn on_shutdown_requested(&mut self, n: usize, is_recorded: bool) {
@@ -145,16 +145,10 @@ impl World {
         let (guarded, is_approved) = (node.guard.resources(), node.daemon.may_leave);
         let mut is_recorded = is_approved && !stops_locally && node.daemon.accepts_commands;
         let identity = NodeIdentity::new(node.id, node.name.clone());
-        let update = MembershipUpdate {
-            expected: Some("down"),
-            ..MembershipUpdate::default()
-        };
-        let record = self.with_origin(n, update.command(&identity, self.wall_s()), "systole");
         self.spawn(n, |raft| async move {
             // The daemon exits even if these steps fail.
             if outcome == ShutdownOutcome::Clean && !is_approved && !stops_locally {
-                let written = tokio::time::timeout(RECORD_TIMEOUT, raft.propose(record)).await;
-                is_recorded = matches!(written, Ok(Ok(_)));
+                is_recorded = record::exit(&raft, &identity).await;
             }
             if !is_recorded
                 && !find_unfulfilled(&guarded, &raft.local().cib, raft.node()).is_empty()

@@ -273,7 +273,7 @@ impl World {
     /// fenced.
     fn is_connection_host_unfenced(&self, n: usize, remote: &NodeName) -> bool {
         let cib = self.nodes[n].cib();
-        let facts = crate::policy::facts::read(cib.root(), &crate::clock::input_at(self.wall_s()));
+        let facts = crate::policy::facts::read(cib.root(), &crate::clock::input_at(self.wall_s(n)));
         let is_unclean = |name: &str| {
             facts
                 .node_by_name(name)

@@ -79,7 +79,7 @@ impl Service {
         }
     }
 
-    fn primitive(&self, id: &str, skips_fencing: bool) -> String {
+    fn primitive(&self, id: &str, skips_fencing: bool, migrates: bool) -> String {
         let provider = match self.containment {
             Containment::Native => "systole",
             _ => "vendor",
@@ -100,6 +100,7 @@ impl Service {
                 format!(r#"<op id="{id}-monp" name="monitor" role="Promoted" interval="4s"/>"#),
             ),
             ServiceKind::Unmanaged => ("Dummy", meta(id, "is-managed", "false"), String::new()),
+            _ if migrates => ("Dummy", meta(id, "allow-migrate", "true"), String::new()),
             _ => ("Dummy", String::new(), String::new()),
         };
         let mut operations =
@@ -147,6 +148,12 @@ pub(super) struct Workload {
     /// Whether the promotable agent sets promotion scores. If not, constraints do.
     pub(super) agent_sets_scores: bool,
     pub(super) has_remote: bool,
+    /// How far the nodes' wall clocks may be apart.
+    pub(super) max_clock_skew_ms: u64,
+    /// Whether the opposite safety options come first, under a rule that is not in effect.
+    pub(super) has_option_rules: bool,
+    /// The service that moves by live migration.
+    pub(super) migratable: Option<String>,
     /// Whether there is a machine that the operator can add to the cluster.
     pub(super) has_spare: bool,
     /// The cluster level at the start, and after the operator has raised `level-limit`.
@@ -208,10 +215,21 @@ impl Workload {
                 if has_watchdog { "10s" } else { "0" }.into(),
             ),
         ];
+        let expired = match self.has_option_rules {
+            false => String::new(),
+            true => format!(
+                r#"<cluster_property_set id="x" score="10"><rule id="xr" score="0">
+                <date_expression id="xd" operation="lt" end="2020-01-01"/></rule>
+                <nvpair id="xm" name="maintenance-mode" value="true"/>
+                <nvpair id="xq" name="no-quorum-policy" value="ignore"/>
+                <nvpair id="xs" name="stonith-enabled" value="{}"/></cluster_property_set>"#,
+                !scenario.fencing
+            ),
+        };
         format!(
             r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0">
             <configuration>
-            <crm_config><cluster_property_set id="o">{}</cluster_property_set></crm_config>
+            <crm_config>{expired}<cluster_property_set id="o">{}</cluster_property_set></crm_config>
             <nodes>{nodes}</nodes><resources>{}</resources><constraints>{}</constraints>
             <rsc_defaults><meta_attributes id="rd">
             <nvpair id="rd-s" name="resource-stickiness" value="1000"/>
@@ -230,7 +248,11 @@ impl Workload {
     fn resources(&self) -> String {
         let mut xml = String::new();
         for (id, service) in &self.services {
-            let primitive = service.primitive(id, self.addresses_skip_fencing);
+            let primitive = service.primitive(
+                id,
+                self.addresses_skip_fencing,
+                self.migratable.as_ref() == Some(id),
+            );
             let _ = match service.kind {
                 _ if self.group.contains(id) => Ok(()),
                 ServiceKind::Clone => write!(xml, r#"<clone id="{id}-clone">{primitive}</clone>"#),
@@ -244,7 +266,7 @@ impl Workload {
         let members = self
             .group
             .iter()
-            .map(|id| self.services[id].primitive(id, false));
+            .map(|id| self.services[id].primitive(id, false, false));
         let members: String = members.collect();
         let _ = write!(xml, r#"<group id="{GROUP}">{members}</group>"#);
         let device = match self.fencing {

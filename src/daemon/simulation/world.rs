@@ -55,6 +55,10 @@ pub(super) enum DaemonEvent {
     FenceAgentEnds(fencer::RunId, Result<i32, fencer::Failure>),
     /// The lease state was persisted.
     VoterRecordWritten(presence::VoterRecord),
+    /// The log has accepted or refused a write of the fencer.
+    FencingWritten(fencer::log::LogWrite, bool),
+    /// Whether the cluster has responded to the shutdown request.
+    ShutdownRequested(bool),
     Exit(DaemonExit),
     Net(NodeId, NetMessage),
 }
@@ -183,7 +187,7 @@ impl World {
         let (seed, scenario) = (script.seed, script.scenario);
         let mut random = Random::new(seed);
         let (scenario, workload) = match scenario.takeover {
-            Takeover::Generated => generate(&mut random, scenario),
+            Takeover::Generated => generate(&mut random, scenario, seed),
             _ => (scenario, scenario.workload()),
         };
         let cib = workload.cib(&scenario);
@@ -296,13 +300,14 @@ impl World {
         self.ids
     }
 
-    /// Returns the Unix time in seconds, which is the same on all nodes.
-    pub(super) fn wall_s(&self) -> i64 {
-        self.wall_ms() / 1_000
+    /// Returns a node's Unix time in seconds.
+    pub(super) fn wall_s(&self, n: usize) -> i64 {
+        self.wall_ms(n) / 1_000
     }
 
-    pub(super) fn wall_ms(&self) -> i64 {
-        1_800_000_000_000 + self.now as i64
+    pub(super) fn wall_ms(&self, n: usize) -> i64 {
+        let skew_ms = self.nodes[n].offset % (self.workload.max_clock_skew_ms + 1);
+        1_800_000_000_000 + (self.now + skew_ms) as i64
     }
 
     /// Returns the CPU time used so far, if it is being measured.

@@ -206,7 +206,7 @@ impl World {
                 self.confirm_to_executor(n, batch.confirmations(result.is_ok()));
                 self.flush_reports(n);
             }
-            Waiter::Shutdown => self.on_shutdown_requested(n, result.is_ok()),
+
             Waiter::Client => {}
         }
     }

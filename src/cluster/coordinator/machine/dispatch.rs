@@ -183,7 +183,7 @@ impl CoordinatorMachine {
     ) {
         let node = action.node.as_ref().map(|n| n.name.clone());
         match (&action.task, node) {
-            (Task::Shutdown, Some(name)) => self.shut_down(at, key, &name, effects),
+            (Task::Shutdown, Some(name)) => self.approve_shutdown(at, &name, effects),
             (Task::ClearFailures, Some(_)) => {
                 let commands = failure::clear_failcount_command(&self.cib, action)
                     .into_iter()
@@ -240,35 +240,5 @@ impl CoordinatorMachine {
         } else {
             self.write(purpose, transaction(commands), effects);
         }
-    }
-
-    fn shut_down(
-        &mut self,
-        at: ActionRef,
-        key: TransitionKey,
-        name: &NodeName,
-        effects: &mut Vec<Effect>,
-    ) {
-        let Some(id) = self.id_of(name) else {
-            self.confirm(at);
-            return;
-        };
-        let state = crate::xml::Element::new("node_state")
-            .with("id", id.to_string())
-            .with("uname", name.as_str())
-            .with("crm-debug-origin", "coordinator")
-            .with("expected", "down");
-        self.write(
-            WritePurpose::Other,
-            Command::modify("status", state).or_create(),
-            effects,
-        );
-        // The coordinator's own node shuts down last. // rules/cluster §12.3
-        if id == self.settings.me {
-            self.transition_mut(at).deferred_shutdown = Some(key);
-        } else {
-            effects.push(Effect::Tell(id, key, NodeLevelAction::Shutdown));
-        }
-        self.confirm(at);
     }
 }

@@ -1,16 +1,27 @@
 //! Reconciles membership in the CIB with the failure detector on every step.
 
 use super::*;
-use crate::cib::status::node_state::never_started_command;
 use crate::coordinator::ownership;
+use crate::lifecycle::{Transition as Lifecycle, joined_incarnation};
 use crate::policy::{EffectiveOptions, Input};
 use crate::seeded::{Bug, seeded};
 
 impl CoordinatorMachine {
-    /// Makes a new coordinator's first writes: the DC, quorum and the node list.
+    /// Makes a new coordinator's first writes: the DC, quorum, the node list, and the end of its
+    /// predecessor's fencing operations.
     pub(super) fn write_initial_state(&mut self, effects: &mut Vec<Effect>) {
         self.ensure_quorum(effects);
         self.ensure_nodes(effects);
+        for id in crate::lifecycle::Record::read(&self.cib)
+            .operations
+            .into_keys()
+        {
+            self.write(
+                WritePurpose::Other,
+                Lifecycle::Withdraw(id).command(),
+                effects,
+            );
+        }
     }
 
     /// Restores `dc-uuid` and `have-quorum`, because replacing the CIB may drop or change them.
@@ -111,27 +122,6 @@ impl CoordinatorMachine {
             .retain(|id, _| self.members.contains_key(id));
         self.ensure_nodes(effects);
         self.record_new_members(&previous, effects);
-    }
-
-    /// For each member that was added under this leader, records that the member has never run
-    /// resources, so that it is not fenced. From level 3, the join itself records that.
-    fn record_new_members(
-        &mut self,
-        previous_members: &BTreeMap<NodeId, NodeName>,
-        effects: &mut Vec<Effect>,
-    ) {
-        // Without a previous member list, no join has been observed.
-        if previous_members.is_empty() || !matches!(self.authority, CommandAuthority::Leader(_)) {
-            return;
-        }
-        for (id, name) in self.members.clone() {
-            let is_new =
-                !previous_members.contains_key(&id) && join::state_of(&self.cib, id).is_none();
-            if is_new && id != self.settings.me {
-                let command = never_started_command(id, &name);
-                self.write(WritePurpose::Membership(id), command, effects);
-            }
-        }
     }
 
     pub(super) fn on_peer(&mut self, id: NodeId, peer: PeerLiveness, effects: &mut Vec<Effect>) {
@@ -410,7 +400,7 @@ impl CoordinatorMachine {
                 if let (PeerLiveness::Alive { incarnation }, DesiredMembership::Online(_)) =
                     (peer, desired)
                     && let Some(command) = (self.missing_boot_id_command(id))
-                        .or_else(|| join::stale_shutdown_command(state?, incarnation))
+                        .or_else(|| self.stale_shutdown_command(state?, incarnation))
                         .or_else(|| cold_start::arrival_command(state?))
                 {
                     self.write(WritePurpose::Membership(id), command, effects);
@@ -458,20 +448,25 @@ impl CoordinatorMachine {
                 keeps_attributes,
                 self.now_s,
             ) {
-                if matches!(desired, DesiredMembership::Online(_)) && !is_recorded {
-                    commands.extend(self.join_commands(id));
-                }
                 if proven == Some(join::WATCHDOG_DELEGATE) {
                     commands.extend(ownership::releases_proven_by_watchdog(
                         &self.cib,
                         &id.to_string(),
                     ));
                 }
-                self.write(
-                    WritePurpose::Membership(id),
-                    Command::transaction(commands),
-                    effects,
-                );
+                let command = match desired {
+                    DesiredMembership::Online(incarnation) if !is_recorded => {
+                        commands.extend(self.join_commands(id));
+                        let join = Lifecycle::Join {
+                            node: id,
+                            incarnation,
+                            previous: joined_incarnation(&cib, id),
+                        };
+                        self.transition_command(&join, commands)
+                    }
+                    _ => Command::transaction(commands),
+                };
+                self.write(WritePurpose::Membership(id), command, effects);
             }
             if !is_recorded {
                 self.abort(Abort::restart(text), name.as_str(), effects);

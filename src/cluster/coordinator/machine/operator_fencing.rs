@@ -1,8 +1,8 @@
-//! Operators' fencing and confirmations, which reach the coordinator through the lifecycle record
-//! whichever node leads.
+//! Operators' fencing and confirmations, and running fence agents. They reach the coordinator through
+//! the lifecycle record, whichever node leads.
 
 use super::*;
-use crate::lifecycle::{FencingRequest, Proof, Record, Transition as Lifecycle};
+use crate::lifecycle::{FencingRequest, Hold, Proof, Record, Transition as Lifecycle};
 
 impl CoordinatorMachine {
     /// Enters proofs in the `node_state`s, and ends the requests that will get no result.
@@ -18,8 +18,8 @@ impl CoordinatorMachine {
         }
         (self.operator_fencing).retain(|id, _| record.fencing.contains_key(id));
         for (id, request) in record.fencing {
-            let first_seen = (request.target, now.plus(request.timeout_ms));
-            let (_, deadline) = *self
+            let first_seen = (request.clone(), now.plus(request.timeout_ms));
+            let &mut (_, deadline) = self
                 .operator_fencing
                 .entry(id.clone())
                 .or_insert(first_seen);
@@ -62,10 +62,16 @@ impl CoordinatorMachine {
         self.abort(Abort::restart(fencing::EXTERNAL), name.as_str(), effects);
     }
 
-    /// Returns the nodes that an operator is fencing. Their own fencing waits for that result,
-    /// because it would reboot them again, or switch on what the operator has switched off.
-    pub(super) fn operator_fencing_targets(&self) -> BTreeSet<NodeName> {
-        let targets = self.operator_fencing.values();
-        targets.map(|(id, _)| self.name_of(*id)).collect()
+    /// Returns a test of whether an action waits for fencing in progress.
+    pub(super) fn fencing_holds(&self) -> impl Fn(&Action) -> bool + use<> {
+        let requests = self.operator_fencing.values();
+        let holds = Vec::from_iter(requests.map(|(it, _)| (self.name_of(it.target), it.holds)));
+        move |action| {
+            holds.iter().any(|(target, hold)| {
+                action.kind != ActionKind::Pseudo
+                    && action.node.as_ref().is_some_and(|it| it.name == *target)
+                    && fencing::fenced_node(action).is_some() == (*hold == Hold::Fencing)
+            })
+        }
     }
 }

@@ -1,9 +1,53 @@
-//! Delays the approval of a node's shutdown until the node has been probed.
+//! Approves a node's shutdown, once the node has been probed.
 //!
 //! The policy engine takes a resource without history for stopped, as after a daemon restart, and
 //! does not order the shutdown after its probe. The node would leave with the resource running.
 
 use super::*;
+use crate::lifecycle::{Transition as Lifecycle, joined_incarnation};
+
+impl CoordinatorMachine {
+    pub(super) fn approve_shutdown(
+        &mut self,
+        at: ActionRef,
+        name: &NodeName,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(id) = self.id_of(name) else {
+            return self.confirm(at);
+        };
+        let state = crate::xml::Element::new("node_state")
+            .with("id", id.to_string())
+            .with("uname", name.as_str())
+            .with("crm-debug-origin", "coordinator")
+            .with("expected", "down");
+        let approval = Lifecycle::Approve(id, joined_incarnation(&self.cib, id));
+        let command = self.transition_command(
+            &approval,
+            vec![Command::modify("status", state).or_create()],
+        );
+        self.write(WritePurpose::Confirms(at), command, effects);
+    }
+
+    /// Tells a node to exit if the committed action is its shutdown. The next leader would fence a
+    /// node that had exited before the commit.
+    pub(super) fn announce_approval(&mut self, at: ActionRef, effects: &mut Vec<Effect>) {
+        let action = self
+            .transitions
+            .get(&at.transition)
+            .and_then(|it| it.execution.action(at.id));
+        if let Some(action) = action.filter(|it| it.task == Task::Shutdown)
+            && let Some(id) = action.node.as_ref().and_then(|it| self.id_of(&it.name))
+        {
+            let key = transition_key(&self.uuid, at.transition, action);
+            // The coordinator's own node shuts down last. // rules/cluster §12.3
+            match id == self.settings.me {
+                true => self.transition_mut(at).deferred_shutdown = Some(key),
+                false => effects.push(Effect::Tell(id, key, NodeLevelAction::Shutdown)),
+            }
+        }
+    }
+}
 
 /// The nodes whose shutdown waits.
 #[derive(Debug, Default)]

@@ -225,11 +225,11 @@ impl CoordinatorMachine {
     fn advance(&mut self, transition: i64, now: Mono, effects: &mut Vec<Effect>) -> bool {
         let ownership_cib = self.ownership_cib();
         let unaddressable = self.unaddressable_nodes();
-        let being_fenced = self.operator_fencing_targets();
+        let awaits_fencing = self.fencing_holds();
         let awaits_node = |action: &Action| {
             action.kind == ActionKind::Resource
                 && dispatch::executor_node(action).is_some_and(|it| unaddressable.contains(it))
-                || fencing::fenced_node(action).is_some_and(|it| being_fenced.contains(it))
+                || awaits_fencing(action)
         };
         let mut t = (self.transitions.remove(&transition)).expect("the transition is running");
         (t.execution).share_limits(self.transitions.values().map(|it| &it.execution));

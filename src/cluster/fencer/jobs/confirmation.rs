@@ -3,13 +3,14 @@
 //!
 //! The cancellation may have been lost in the meantime, and the target may be healthy again. The
 //! job therefore starts only if its owner has just shown that the operation is open. The owner's
-//! history shows that, and nodes of every release send it on request.
+//! history shows that, and nodes of every release send it on request. Jobs that the log orders are
+//! armed instead.
 
 use super::*;
 use crate::fencer::types::{Record, State};
 
 /// How long the response to a device query, or a confirmation, allows the agent to start.
-const VALID_MS: u64 = 1_000;
+pub(super) const VALID_MS: u64 = 1_000;
 /// Number of run requests remembered to detect duplicates.
 const MAX_REQUESTS: usize = 256;
 

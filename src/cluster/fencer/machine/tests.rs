@@ -1,6 +1,7 @@
 //! Tests with several fencers, instant message delivery and scripted agent results.
 
 mod devices;
+mod logged;
 mod random;
 mod responses;
 mod takeover;
@@ -485,6 +486,13 @@ fn dynamic_list_is_cached() {
         log.contains("no fence device can fence 'h3'"),
         "the cached list is used: {log}"
     );
+}
+
+#[test]
+#[should_panic(expected = "assertion")]
+fn seeded_bug_accepts_a_deposed_leader() {
+    crate::seeded::seed(Some(crate::seeded::Bug::OldFenceAccepted));
+    requests_of_deposed_leader_are_rejected();
 }
 
 #[test]

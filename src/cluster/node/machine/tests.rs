@@ -226,6 +226,13 @@ fn follower_queries_all_fencers_and_leader_only_live_ones() {
 }
 
 #[test]
+#[should_panic(expected = "assertion")]
+fn seeded_bug_withholds_the_term() {
+    crate::seeded::seed(Some(crate::seeded::Bug::TermNotTold));
+    newer_term_is_forwarded_immediately_and_once();
+}
+
+#[test]
 fn newer_term_is_forwarded_immediately_and_once() {
     let mut node = Node::new();
     let emitted = node.effects_of(Event::TermSeen(Term(5)));

@@ -2,6 +2,8 @@
 //! decides on one state, and its write is applied to any later one. Every model is also run without
 //! the log's precondition, and must then find a violation.
 
+mod incarnations;
+
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -346,7 +348,13 @@ fn stored_form_of_transitions_does_not_change() {
         r#"{"leave":{"node":1,"incarnation":7,"unreachable":[2]}}"#.to_owned(),
         r#"{"return":{"node":1,"absence":null}}"#.into(),
         r#"{"prepare":1}"#.into(),
-        r#"{"begin_fencing":["id",{"target":2,"requester":1,"incarnation":7,"timeout_ms":9}]}"#
+        r#"{"join":{"node":1,"incarnation":7,"previous":null}}"#.into(),
+        r#"{"drain":[1,7]}"#.into(),
+        r#"{"approve":[1,7]}"#.into(),
+        r#"{"request":["id",2]}"#.into(),
+        r#"{"arm":["id",null]}"#.into(),
+        r#"{"withdraw":"id"}"#.into(),
+        r#"{"begin_fencing":["id",{"target":2,"requester":1,"incarnation":7,"timeout_ms":9,"holds":"fencing"}]}"#
             .into(),
         format!(r#"{{"end_fencing":["id",{proof}]}}"#),
         format!(r#"{{"confirm":{proof}}}"#),

@@ -23,8 +23,6 @@ pub(in crate::simulation) enum Waiter {
     Attributes(attributes::WriteId),
     Reports(ReportBatch),
     Client,
-    /// The request for a graceful shutdown.
-    Shutdown,
 }
 
 /// A write that has no response yet.

@@ -1,7 +1,7 @@
 //! Tests for operators' fencing and confirmations in the lifecycle record.
 
 use super::*;
-use crate::lifecycle::{FencingRequest, Proof, Record, Transition};
+use crate::lifecycle::{FencingRequest, Hold, Proof, Record, Transition};
 
 fn proof(delegate: &str) -> Proof {
     Proof {
@@ -21,6 +21,7 @@ fn both_fence_h2() -> World {
         requester: NodeId(3),
         incarnation: 30,
         timeout_ms: 60_000,
+        holds: Hold::Fencing,
     };
     w.write(&Transition::BeginFencing("id".into(), request).command());
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
@@ -86,4 +87,35 @@ fn proof_that_a_join_has_overtaken_is_discarded() {
     assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
     assert!(w.denied_leases.is_empty());
     assert_eq!(Record::read(&w.cib), Record::default());
+}
+
+#[test]
+fn node_is_not_used_while_the_agent_of_an_earlier_leader_runs() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    let run = FencingRequest {
+        target: NodeId(2),
+        requester: NodeId(3),
+        incarnation: 30,
+        timeout_ms: 60_000,
+        holds: Hold::Use,
+    };
+    w.write(&Transition::Request("op".into(), Some(NodeId(2))).command());
+    w.write(&Transition::Arm("op".into(), Some(("run".into(), run))).command());
+    w.lead();
+    assert!(Record::read(&w.cib).operations.is_empty());
+    w.plan(vec![synapse(1, ActionKind::Resource, "start", 2, &[])]);
+    assert!(w.commands.is_empty());
+    w.write(&Transition::EndFencing("run".into(), None).command());
+    assert_eq!(w.commands.len(), 1);
+}
+
+#[test]
+fn node_may_exit_only_once_its_approval_is_committed() {
+    let mut w = World::new(&[]);
+    w.lead();
+    w.delayed_writes = Some(Vec::new());
+    w.plan(vec![synapse(1, ActionKind::Cluster, "do_shutdown", 2, &[])]);
+    assert!(w.node_requests.is_empty());
+    w.commit_delayed_writes();
+    assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Shutdown)]);
 }

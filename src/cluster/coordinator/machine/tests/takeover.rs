@@ -330,6 +330,7 @@ fn shutdown_request_that_commits_after_a_join_counts_only_for_its_own_incarnatio
         (attribute::set(&node, None, "shutdown", Some("17")), true),
     ] {
         let mut w = owned("false", STOPS);
+        w.machine.has_lifecycle = false;
         w.restart(2, 21, 5, true);
         w.write(&request);
         assert_eq!(w.attribute("2", "shutdown").is_some(), is_kept);

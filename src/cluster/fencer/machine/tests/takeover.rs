@@ -492,3 +492,29 @@ fn fencing_by_an_operator_counts_in_two_node_mode() {
     assert_eq!(log_after(false, true, 5_000), "h1: f reboot h3");
     assert_eq!(log_after(false, false, 7_000), "h1: f reboot h3");
 }
+
+#[test]
+fn peer_that_boots_faster_than_the_device_acts_gets_time_to_return() {
+    for returns in [true, false] {
+        let mut net = cluster();
+        net.configure(&["h1"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
+        let request = Request {
+            term: None,
+            client: TWO_NODE_CLIENT.into(),
+            tolerance_ms: 6_000,
+            ..request("h3")
+        };
+        net.fence_with("h1", request.clone());
+        net.send_event("h1", Event::Restarted("h3".into()));
+        net.advance_to(6_000);
+        net.finish_run(0);
+        net.log();
+        net.fence_with("h1", request);
+        net.advance_to(11_900);
+        if returns {
+            assert_eq!(net.withdraw(), CANCELLED);
+        }
+        net.advance_to(12_000);
+        assert_eq!(net.runs.is_empty(), returns);
+    }
+}

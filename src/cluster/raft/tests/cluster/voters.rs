@@ -3,6 +3,7 @@
 use super::*;
 use crate::raft::network::{Message, decode};
 use crate::raft::type_config::Entry;
+use crate::seeded::{Bug, seed};
 
 /// Returns whether the message replicates a membership with this many voter sets.
 fn has_membership(message: &[u8], sets: usize) -> bool {
@@ -94,4 +95,36 @@ async fn steady_reads_and_writes_neither_prevent_a_transfer_nor_fail() {
         transferred = leader.step_down(None) => transferred.expect("another voter leads"),
         () = client => {}
     }
+}
+
+#[tokio::test]
+#[ignore = "takes a minute: .ci/explore"]
+#[should_panic(expected = "leader: Some(")]
+async fn seeded_bug_keeps_a_demoted_leader() {
+    seed(Some(Bug::DemotedLeaderStays));
+    interrupt_demotion(2).await;
+}
+
+#[tokio::test]
+#[ignore = "takes a minute: .ci/explore"]
+#[should_panic(expected = "leader: None")]
+async fn seeded_bug_blocks_the_election() {
+    seed(Some(Bug::DemotedVoterRefuses));
+    interrupt_demotion(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_seeded_bug_grants_pre_votes_while_a_leader_is_heard() {
+    let cluster = Cluster::with_three_voters().await;
+    let voter = cluster.node(NodeId(2));
+    let last = Some(openraft::testing::log_id(1_000, NodeId(3), 1_000));
+    let refuses = || {
+        !voter.inner.handle_pre_vote(
+            NodeId(3),
+            &crate::raft::network::PreVoteRequest { term: 1_001, last },
+        )
+    };
+    cluster.wait_until("it refuses", refuses).await;
+    seed(Some(Bug::VoteWithinLease));
+    assert!(!refuses());
 }
