@@ -17,14 +17,26 @@ use crate::released::{released, unpack_program};
 /// One scenario per release, because a process can build only one test network.
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("upgrade::rolling_upgrade_from_d1bc13c", || {
-        upgrade_from("d1bc13c")
+        upgrade_from("d1bc13c", false)
     }),
     ("upgrade::rolling_upgrade_from_e8396a7", || {
-        upgrade_from("e8396a7")
+        upgrade_from("e8396a7", false)
     }),
     ("upgrade::rolling_upgrade_from_468780e", || {
-        upgrade_from("468780e")
+        upgrade_from("468780e", false)
     }),
+    (
+        "upgrade::leader_is_lost_during_the_upgrade_from_d1bc13c",
+        || upgrade_from("d1bc13c", true),
+    ),
+    (
+        "upgrade::leader_is_lost_during_the_upgrade_from_e8396a7",
+        || upgrade_from("e8396a7", true),
+    ),
+    (
+        "upgrade::leader_is_lost_during_the_upgrade_from_468780e",
+        || upgrade_from("468780e", true),
+    ),
     (
         "upgrade::restore_a_released_backup",
         restore_a_released_backup,
@@ -38,7 +50,7 @@ pub(crate) fn becomes(lab: &Lab, name: &str, program: &Path) {
     std::os::unix::fs::symlink(program, link).unwrap();
 }
 
-fn upgrade_from(commit: &str) {
+fn upgrade_from(commit: &str, loses_leader: bool) {
     let releases = released();
     for release in &releases {
         let name = release.file_name().unwrap().to_str().unwrap();
@@ -58,11 +70,17 @@ fn upgrade_from(commit: &str) {
         let end = AtomicBool::new(false);
         let written = std::thread::scope(|scope| {
             let writer = scope.spawn(|| write_on(stage, &old, &end));
-            replace_all(stage);
+            let replaced = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+                replace_all(stage, loses_leader)
+            }));
             end.store(true, Ordering::SeqCst);
+            replaced.unwrap();
             writer.join().unwrap()
         });
-        check(stage, written);
+        check_nothing_lost(stage, written);
+        if !loses_leader {
+            check_undisturbed(stage);
+        }
     });
 }
 
@@ -102,12 +120,15 @@ fn restore_a_released_backup() {
 }
 
 /// Upgrades all hosts, the leader last, as the manual recommends.
-fn replace_all(stage: &Stage<'_>) {
+fn replace_all(stage: &Stage<'_>, loses_leader: bool) {
     becomes(stage.lab, "systole", &stage.lab.program());
     let leader = stage.leader();
     let mut hosts = stage.lab.names();
     hosts.sort_by_key(|host| *host == leader);
     for host in &hosts {
+        if loses_leader && *host == hosts[1] {
+            lose_leader(stage);
+        }
         let daemon = stage.cluster.daemon(host).unwrap();
         stage.cluster.signal_daemon(host, Signal::TERM).unwrap();
         stage
@@ -128,6 +149,21 @@ fn replace_all(stage: &Stage<'_>) {
     }
     becomes(stage.lab, "crm", &stage.lab.program());
     await_our_level(stage.cluster);
+}
+
+/// Leaves the failover to one old and one new node. The leader returns upgraded.
+fn lose_leader(stage: &Stage<'_>) {
+    let leader = stage.leader();
+    if stage.active() != leader {
+        stage.settle_on(&leader);
+    }
+    let fault_us = boot_us();
+    stage.lab.crash(&leader).unwrap();
+    stage.taken_over(fault_us, &leader);
+    stage.fenced_before_takeover(fault_us, &leader);
+    stage.lab.boot(&leader).unwrap();
+    stage.cluster.start_daemon(&leader).unwrap();
+    stage.cluster.await_all_online(60_000).unwrap();
 }
 
 /// Waits until the cluster level reaches that of this release.
@@ -158,7 +194,7 @@ fn write_on(stage: &Stage<'_>, program: &Path, end: &AtomicBool) -> usize {
         let name = format!("written-{written}");
         let words = ["--type", "crm_config", "--name", &name, "--update", "1"];
         let argv = [&[&program, "crm_attribute"][..], &words].concat();
-        if stage.cluster.run(host, &argv).unwrap().code == 0 {
+        if stage.cluster.run(host, &argv).is_ok_and(|it| it.code == 0) {
             written += 1;
         }
         std::thread::sleep(Duration::from_millis(50));
@@ -166,11 +202,22 @@ fn write_on(stage: &Stage<'_>, program: &Path, end: &AtomicBool) -> usize {
     written
 }
 
-fn check(stage: &Stage<'_>, written: usize) {
+fn check_nothing_lost(stage: &Stage<'_>, written: usize) {
     let shown = stage.cluster.crm("host1", &["configure", "show"]).unwrap();
     let lost = (0..written).find(|i| !shown.contains(&format!("written-{i}=1")));
     assert_eq!(lost, None, "an acknowledged write was lost");
     assert!(written > 20, "only {written} writes were acknowledged");
+    // Use the kernels' record of who held the address. To the client, an address that quickly moves
+    // away and back looks the same as one that two hosts hold.
+    assert_eq!(
+        stage.lab.overlap_us(stage.vip),
+        0,
+        "{}",
+        stage.prober.record().describe_host_changes()
+    );
+}
+
+fn check_undisturbed(stage: &Stage<'_>) {
     assert_eq!(stage.lab.switch_log(), [], "a host was fenced");
     for host in stage.lab.names() {
         let log = std::fs::read_to_string(stage.lab.log(&host, "daemon")).unwrap();
@@ -180,18 +227,10 @@ fn check(stage: &Stage<'_>, written: usize) {
     }
     let record = stage.prober.record();
     let silence = record.longest_gap(record.answers[0].at_us, boot_us());
-    println!("{written} writes, longest outage {:.0} ms", silence.ms());
+    println!("longest outage {:.0} ms", silence.ms());
     assert!(
         silence.ms() < 500.0,
         "{silence:?}\n{}",
-        record.describe_host_changes()
-    );
-    // Use the kernels' record of who held the address. To the client, an address that quickly moves
-    // away and back looks the same as one that two hosts hold.
-    assert_eq!(
-        stage.lab.overlap_us(stage.vip),
-        0,
-        "{}",
         record.describe_host_changes()
     );
 }
