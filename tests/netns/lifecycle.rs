@@ -66,8 +66,19 @@ fn end_of_quorum_kills_no_service() {
     let lab = lab_of(3, false);
     let it = Logged::start(&lab, &[NO_FENCING, SLOW], &["start slow host2"]);
     it.cluster.await_level(30_000).unwrap();
-    // By then the service counts as contained, and has the short budget.
-    sleep(Duration::from_secs(10));
+    // Once the service counts as contained, its budget is shorter than its stop.
+    let program = lab.program().display().to_string();
+    let query = [
+        &program,
+        "cibadmin",
+        "-Q",
+        "--xpath",
+        "//owner[@resource='slow' and @budget-ms < 5000]",
+    ];
+    let is_short = || it.cluster.run("host2", &query).unwrap().code == 0;
+    it.cluster
+        .wait("the short budget", 60_000, is_short)
+        .unwrap();
     it.end_daemon("host3", Signal::TERM);
     it.end_daemon("host1", Signal::TERM);
     assert_clean_stop(&it);
