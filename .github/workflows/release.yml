@@ -8,6 +8,9 @@ jobs:
     timeout-minutes: 1200
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: .ci/released
       - run: .ci/tier
       - uses: actions/upload-artifact@v4
         with:
