@@ -131,7 +131,9 @@ impl CoordinatorMachine {
     ) -> bool {
         let is_approved = |action: &Action| {
             let node = action.node.as_ref().and_then(|node| self.id_of(&node.name));
-            let state = node.and_then(|id| join::state_of(&self.cib, id));
+            // This node learns of its approval only from a transition that is not aborted.
+            let other = node.filter(|id| *id != self.settings.me);
+            let state = other.and_then(|id| join::state_of(&self.cib, id));
             action.task == Task::Shutdown
                 && state.is_some_and(|state| state.get("expected") == Some("down"))
                 && self.repeats.was_planned(action)
