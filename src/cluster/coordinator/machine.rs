@@ -91,8 +91,8 @@ pub struct CoordinatorMachine {
     fenced_incarnations: BTreeMap<NodeId, u64>,
     /// Completed fencing that covers a rebooted node until the node is used.
     late_fencing: BTreeMap<NodeId, LateFencing>,
-    /// The lifecycle record's fencing in progress, and until when it is awaited.
-    operator_fencing: BTreeMap<String, (crate::lifecycle::FencingRequest, Mono)>,
+    /// The lifecycle record's fencing in progress.
+    operator_fencing: BTreeMap<String, operator_fencing::AwaitedFencing>,
     /// The members whose removal this daemon has seen.
     removed_members: BTreeSet<NodeId>,
     /// The lease-expiry policy that each node reported.
@@ -305,7 +305,7 @@ impl CoordinatorMachine {
             .startup_grace_deadline()
             .filter(|end| *end > now && self.has_unseen_member());
         let delay_deadline = self.transition_delay_until.filter(|end| *end > now);
-        let awaited = self.operator_fencing.values().map(|(_, end)| *end);
+        let awaited = self.operator_fencing.values().map(|it| it.deadline);
         [
             deadline,
             self.recheck_at,

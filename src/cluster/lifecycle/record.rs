@@ -112,6 +112,14 @@ impl Record {
         left.is_some_and(|left| incarnation.wrapping_sub(left) < INCARNATIONS_PER_DAEMON)
     }
 
+    /// Returns the node on which an operator's fencing of this member is in progress.
+    #[doc(hidden)]
+    pub fn operator_fencing_node(&self, target: NodeId) -> Option<NodeId> {
+        let mut open = self.fencing.values();
+        open.find(|it| it.target == target && it.holds == Hold::Fencing && it.requester != target)
+            .map(|it| it.requester)
+    }
+
     fn read_entry(&mut self, entry: &Element) -> Option<()> {
         if entry.is("operation") {
             self.operations.insert(

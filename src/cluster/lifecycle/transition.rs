@@ -246,7 +246,7 @@ impl Record {
             Transition::BeginFencing(id, request) => self.fencing.extend([(id, request)]),
             Transition::EndFencing(id, proof) => {
                 self.fencing.remove(&id);
-                self.proofs.extend(proof.filter(|it| it.is_current(cib)));
+                self.proofs.extend(proof);
             }
             Transition::Confirm(proof) => {
                 require(proof.is_current(cib), Rejection::Rejoined)?;

@@ -121,6 +121,15 @@ fn unknown_result() -> fencer::Failure {
 impl Service {
     /// Fences a node for a client, and waits for the result.
     pub(super) async fn fence(&self, request: fencer::Request) -> Result<(), fencer::Failure> {
+        // Only one fencer can merge two requests.
+        if let Some(target) =
+            logged_target(&self.raft, &request.target).filter(|_| request.action.kills())
+            && let Some(peer) = Record::read(&self.local_cib()).operator_fencing_node(target)
+            && peer != self.me
+            && self.raft.responds(peer).await
+        {
+            return self.fence_through(peer, request).await;
+        }
         // This node would not live to record its own fencing.
         if request.target == self.name && request.action.kills() {
             let members = Arc::clone(&self.raft.local().members);
@@ -256,6 +265,12 @@ impl Service {
         let fences = crate::clock::effective_options(&cib).fencing_enabled();
         let is_awaited = crate::coordinator::state_of(&cib, id).is_some_and(is_awaited);
         let is_up = active && (fences && !is_awaited || self.raft.responds(id).await);
+        if is_up && id != self.me && !self.raft.responds(id).await {
+            let why = format!(
+                "`{node}` does not respond, but does not count as lost yet; try again after the node-loss-timeout"
+            );
+            return Err((CrmExit::UNSAFE, why));
+        }
         if id == self.me || is_up {
             let why = format!(
                 "`{node}` is up, so it cannot be confirmed as powered off: its resources would \

@@ -4,6 +4,15 @@
 use super::*;
 use crate::lifecycle::{FencingRequest, Hold, Proof, Record, Transition as Lifecycle};
 
+/// A request in the record, since this coordinator first saw it.
+#[derive(Debug)]
+pub(super) struct AwaitedFencing {
+    request: FencingRequest,
+    pub(super) deadline: Mono,
+    /// The target's boot at that time.
+    boot: Option<u64>,
+}
+
 impl CoordinatorMachine {
     /// Enters proofs in the `node_state`s, and ends the requests that will get no result.
     pub(super) fn reconcile_operator_fencing(&mut self, now: Mono, effects: &mut Vec<Effect>) {
@@ -11,18 +20,29 @@ impl CoordinatorMachine {
             return;
         }
         let record = Record::read(&self.cib);
-        for proof in record.proofs {
+        for proof in &record.proofs {
             if !self.is_writing_membership(proof.node) {
-                self.settle(proof, effects);
+                self.settle(now, proof.clone(), effects);
             }
         }
-        (self.operator_fencing).retain(|id, _| record.fencing.contains_key(id));
+        (self.operator_fencing).retain(|id, it| {
+            record.fencing.contains_key(id)
+                || record
+                    .proofs
+                    .iter()
+                    .any(|proof| proof.node == it.request.target)
+        });
         for (id, request) in record.fencing {
-            let first_seen = (request.clone(), now.plus(request.timeout_ms));
-            let &mut (_, deadline) = self
+            let first_seen = AwaitedFencing {
+                request: request.clone(),
+                deadline: now.plus(request.timeout_ms),
+                boot: self.recorded_boot(&self.name_of(request.target)),
+            };
+            let deadline = self
                 .operator_fencing
                 .entry(id.clone())
-                .or_insert(first_seen);
+                .or_insert(first_seen)
+                .deadline;
             let is_over = now >= deadline || self.has_lost_requester(&request);
             if is_over && !self.is_writing_membership(request.target) {
                 let end = Lifecycle::EndFencing(id, None).command();
@@ -39,10 +59,21 @@ impl CoordinatorMachine {
         }
     }
 
-    fn settle(&mut self, proof: Proof, effects: &mut Vec<Effect>) {
+    fn settle(&mut self, now: Mono, proof: Proof, effects: &mut Vec<Effect>) {
         let (id, delegate) = (proof.node, proof.delegate.clone());
         let name = self.members.get(&id).cloned();
         let Some(name) = name.filter(|_| proof.is_current(&self.cib)) else {
+            let awaited = self
+                .operator_fencing
+                .values()
+                .find(|it| it.request.target == id);
+            let target = FencingTarget {
+                recorded_boot: awaited.and_then(|it| it.boot),
+                ..FencingTarget::default()
+            };
+            if delegate != join::OPERATOR_DELEGATE {
+                self.note_late_fencing(now, &self.name_of(id), target, delegate);
+            }
             let discard = Lifecycle::Discard(proof).command();
             return self.write(WritePurpose::Membership(id), discard, effects);
         };
@@ -64,8 +95,15 @@ impl CoordinatorMachine {
 
     /// Returns a test of whether an action waits for fencing in progress.
     pub(super) fn fencing_holds(&self) -> impl Fn(&Action) -> bool + use<> {
-        let requests = self.operator_fencing.values();
-        let holds = Vec::from_iter(requests.map(|(it, _)| (self.name_of(it.target), it.holds)));
+        let mut holds = Vec::new();
+        for it in self.operator_fencing.values() {
+            let name = self.name_of(it.request.target);
+            // The device may yet kill the new boot.
+            if self.recorded_boot(&name) != it.boot {
+                holds.push((name.clone(), Hold::Use));
+            }
+            holds.push((name, it.request.holds));
+        }
         move |action| {
             holds.iter().any(|(target, hold)| {
                 action.kind != ActionKind::Pseudo

@@ -119,3 +119,30 @@ fn node_may_exit_only_once_its_approval_is_committed() {
     w.commit_delayed_writes();
     assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Shutdown)]);
 }
+
+#[test]
+fn boot_during_an_operators_fencing_is_neither_used_nor_fenced_again() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    w.restart(2, 20, 5, false);
+    w.settle();
+    let request = FencingRequest {
+        target: NodeId(2),
+        requester: NodeId(3),
+        incarnation: 30,
+        timeout_ms: 60_000,
+        holds: Hold::Fencing,
+    };
+    w.write(&Transition::BeginFencing("id".into(), request).command());
+    assert_eq!(
+        Record::read(&w.cib).operator_fencing_node(NodeId(2)),
+        Some(NodeId(3))
+    );
+    w.restart(2, 21, 6, false);
+    w.plan(vec![run(1, "monitor", 2, &[])]);
+    assert!(w.commands.is_empty());
+    w.write(&Transition::EndFencing("id".into(), Some(proof("h3"))).command());
+    assert_eq!(w.commands.len(), 1);
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    assert_eq!(w.state("2", "fenced-incarnation").as_deref(), Some("21"));
+}

@@ -53,7 +53,7 @@ impl World {
         ownership::find(&self.cib, "2", "vip").is_some()
     }
 
-    fn restart(&mut self, id: u32, incarnation: u64, boot: u64, resumed: bool) {
+    pub(super) fn restart(&mut self, id: u32, incarnation: u64, boot: u64, resumed: bool) {
         self.step(Event::Started(NodeId(id), Startup { boot, resumed }));
         self.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
     }
