@@ -132,11 +132,11 @@ fn all_members_are_master_or_none() {
     good(&leg(&lab, "reload-agent", "gw-out", "priority=150"));
     both_at(&lab, "host1", "it is high again");
 
-    // One speaker dies without sending a final advert.
+    // One speaker dies without sending a final advert. The newest match may be a speaker's child.
     shell(
         &lab,
         "host1",
-        "kill -9 $(pgrep -f '[a]gent vrrp speak' | tail -n 1)",
+        "kill -9 $(pgrep -of '[a]gent vrrp speak')",
     );
     both_at(&lab, "host2", "one was killed");
     for name in ["gw-out", "gw-in"] {
