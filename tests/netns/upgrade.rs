@@ -2,7 +2,7 @@
 //! and another writing.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -67,17 +67,16 @@ fn upgrade_from(commit: &str, loses_leader: bool) {
     becomes(&lab, "crm", &old);
     let cluster = Cluster::bootstrap(&lab, None).unwrap();
     on_stage_with(&lab, &cluster, crate::cluster::VIP, |stage| {
-        let end = AtomicBool::new(false);
-        let written = std::thread::scope(|scope| {
-            let writer = scope.spawn(|| write_on(stage, &old, &end));
+        let (end, written) = (AtomicBool::new(false), AtomicUsize::new(0));
+        std::thread::scope(|scope| {
+            scope.spawn(|| write_on(stage, &old, &end, &written));
             let replaced = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-                replace_all(stage, loses_leader)
+                replace_all(stage, loses_leader, &written)
             }));
             end.store(true, Ordering::SeqCst);
             replaced.unwrap();
-            writer.join().unwrap()
         });
-        check_nothing_lost(stage, written);
+        check_nothing_lost(stage, written.into_inner());
         if !loses_leader {
             check_undisturbed(stage);
         }
@@ -120,12 +119,18 @@ fn restore_a_released_backup() {
 }
 
 /// Upgrades all hosts, the leader last, as the manual recommends.
-fn replace_all(stage: &Stage<'_>, loses_leader: bool) {
+fn replace_all(stage: &Stage<'_>, loses_leader: bool, written: &AtomicUsize) {
+    let await_writes = || {
+        let before = written.load(Ordering::SeqCst);
+        let has_written = || written.load(Ordering::SeqCst) >= before + 6;
+        stage.cluster.wait("writes", 60_000, has_written).unwrap();
+    };
     becomes(stage.lab, "systole", &stage.lab.program());
     let leader = stage.leader();
     let mut hosts = stage.lab.names();
     hosts.sort_by_key(|host| *host == leader);
     for host in &hosts {
+        await_writes();
         if loses_leader && *host == hosts[1] {
             lose_leader(stage);
         }
@@ -149,6 +154,7 @@ fn replace_all(stage: &Stage<'_>, loses_leader: bool) {
     }
     becomes(stage.lab, "crm", &stage.lab.program());
     await_our_level(stage.cluster);
+    await_writes();
 }
 
 /// Leaves the failover to one old and one new node. The leader returns upgraded.
@@ -181,25 +187,23 @@ pub(crate) fn await_our_level(cluster: &Cluster<'_>) {
     std::thread::sleep(Duration::from_secs(3));
 }
 
-/// Writes one property after another through each host in turn. Returns the number of acknowledged
-/// writes.
-fn write_on(stage: &Stage<'_>, program: &Path, end: &AtomicBool) -> usize {
+/// Writes one property after another through each host in turn, and counts the acknowledged writes.
+fn write_on(stage: &Stage<'_>, program: &Path, end: &AtomicBool, written: &AtomicUsize) {
     let program = program.display().to_string();
     let hosts = stage.lab.names();
-    let mut written = 0;
+
     for host in hosts.iter().cycle() {
         if end.load(Ordering::SeqCst) {
             break;
         }
-        let name = format!("written-{written}");
+        let name = format!("written-{}", written.load(Ordering::SeqCst));
         let words = ["--type", "crm_config", "--name", &name, "--update", "1"];
         let argv = [&[&program, "crm_attribute"][..], &words].concat();
         if stage.cluster.run(host, &argv).is_ok_and(|it| it.code == 0) {
-            written += 1;
+            written.fetch_add(1, Ordering::SeqCst);
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    written
 }
 
 fn check_nothing_lost(stage: &Stage<'_>, written: usize) {
