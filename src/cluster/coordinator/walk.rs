@@ -327,15 +327,24 @@ impl GraphExecution {
         self.in_flight.values().min().copied()
     }
 
-    /// Whether any non-pseudo action completed. Pseudo actions change nothing. If a graph contains
-    /// only pseudo actions, replanning would return the same graph forever.
-    pub(super) fn completed_real_action(&self) -> bool {
-        let mut synapses = self.graph.synapses.iter().zip(&self.states);
-        synapses
-            .any(|(s, state)| *state == SynapseState::Done && s.action.kind != ActionKind::Pseudo)
+    /// Whether the next plan may differ. Pseudo actions change nothing. Beside a fencing that has
+    /// failed, each plan would also repeat its notifications, cancellations and other fencing.
+    pub(super) fn needs_another_plan(&self) -> bool {
+        let with_state = |wanted| {
+            let synapses = self.graph.synapses.iter().zip(&self.states);
+            synapses.filter_map(move |(it, state)| (*state == wanted).then_some(&it.action))
+        };
+        let has_failed_fencing = with_state(SynapseState::Failed).any(|it| it.task == Task::Fence);
+        with_state(SynapseState::Done).any(|it| {
+            let may_repeat = matches!(
+                it.task,
+                Task::Fence | Task::Resource(Verb::Notify | Verb::Cancel)
+            );
+            it.kind != ActionKind::Pseudo && !(has_failed_fencing && may_repeat)
+        })
     }
 
-    /// Like `completed_real_action`, but without cancellations, which plans may repeat.
+    /// Whether an action has completed, other than pseudo actions and cancellations.
     pub(super) fn made_progress(&self) -> bool {
         let mut synapses = self.graph.synapses.iter().zip(&self.states);
         synapses.any(|(s, state)| {

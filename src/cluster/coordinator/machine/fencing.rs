@@ -399,10 +399,13 @@ impl CoordinatorMachine {
                     "fencing {} failed: {reason}",
                     node.name
                 )));
-                let (text, name) = ("Stonith failed", node.name.as_str());
-                match stop {
-                    true => self.abort_transition(at.transition, Abort::stop(text), name, effects),
-                    false => self.abort(Abort::restart(text), name, effects),
+                // Without a new plan, this one must still do what does not depend on the fencing.
+                if !stop {
+                    self.abort(
+                        Abort::restart("Stonith failed"),
+                        node.name.as_str(),
+                        effects,
+                    );
                 }
             }
         }

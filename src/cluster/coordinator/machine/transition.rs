@@ -309,7 +309,7 @@ impl CoordinatorMachine {
                 key,
                 NodeLevelAction::Shutdown,
             ));
-        } else if completion == Completion::Done && t.execution.completed_real_action() {
+        } else if completion == Completion::Done && t.execution.needs_another_plan() {
             // Replan until the graph is empty, which confirms that the desired state was reached.
             self.request_plan(PlanReason::Complete);
         }

@@ -323,6 +323,29 @@ fn failed_fencing_blocks_recovery_and_is_retried() {
 }
 
 #[test]
+fn impossible_fencing_delays_nothing_that_is_independent_of_it() {
+    for (verb, further_plans) in [("monitor", 1), ("notify", 0)] {
+        let mut w = World::new(&[]);
+        w.lead();
+        w.plan(vec![
+            synapse(1, ActionKind::Cluster, "stonith", 2, &[]),
+            run(2, "start", 3, &[1]),
+            run(3, verb, 1, &[]),
+            run(4, verb, 3, &[3]),
+        ]);
+        let (plans, (key, _)) = (w.plan_requests.len(), w.fenced.remove(0));
+        let result = Err(FencingFailureReason::NoDevice("none".into()));
+        w.step(Event::Fenced { key, result });
+        for _ in 0..2 {
+            let command = w.commands.remove(0);
+            w.result(&command, 0);
+        }
+        assert!(w.commands.is_empty());
+        assert_eq!(w.plan_requests.len(), plans + further_plans, "{verb}");
+    }
+}
+
+#[test]
 fn without_fencing_node_is_lost_only_after_lease_expiry() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
