@@ -232,25 +232,30 @@ impl Machine {
         }
     }
 
-    fn fence(&mut self, now: Now, mut request: Request, out: &mut StepOutput) {
+    fn refuse(&mut self, request: Request, failure: Failure, out: &mut StepOutput) {
+        let outcome = Outcome {
+            delegate: None,
+            result: Err(failure),
+        };
+        out.push_effect(Effect::Done(request, self.allocate_op_id(), outcome));
+    }
+
+    fn fence(&mut self, now: Now, request: Request, out: &mut StepOutput) {
         if let Some(term) = request.term {
             if term < self.newest && !seeded(Bug::OldFenceAccepted) {
                 let failure = Failure::OldTerm {
                     got: term,
                     newest: self.newest,
                 };
-                let outcome = Outcome {
-                    delegate: None,
-                    result: Err(failure),
-                };
-                let id = self.allocate_op_id();
-                out.push_effect(Effect::Done(request, id, outcome));
-                return;
+                return self.refuse(request, failure, out);
             }
             self.on_term_seen(term, out);
         }
         let recent = match &*request.client {
-            TWO_NODE_CLIENT => self.apply_last_fencing(now.mono, &mut request),
+            TWO_NODE_CLIENT => match self.check_last_fencing(now.mono, &request) {
+                Ok(record) => record,
+                Err(failure) => return self.refuse(request, failure, out),
+            },
             _ => self.recent_success(now, &request),
         };
         if let Some(record) = recent {

@@ -10,6 +10,8 @@ pub(super) enum LastFencing {
     Proof(Record),
     /// The node restarted before the device was done, and may have been reset again.
     Overtaken { took_ms: u64 },
+    /// It has then been lost, and may be booting.
+    Booting { until: Mono },
 }
 
 impl Machine {
@@ -24,21 +26,33 @@ impl Machine {
         self.last_fenced.insert(record.target.clone(), (now, last));
     }
 
-    /// Returns the fencing that satisfies a request, or delays the request until the peer can be
-    /// back. A device that is slower than a reboot would otherwise kill each new boot, forever.
-    pub(super) fn apply_last_fencing(&self, now: Mono, request: &mut Request) -> Option<Record> {
-        let last = self.last_fenced.get(&request.target);
-        match &last
-            .filter(|(at, _)| now.since(*at) < request.tolerance_ms)?
-            .1
-        {
-            LastFencing::Proof(record) => return Some(record.clone()),
-            LastFencing::Overtaken { took_ms } => {
-                if !matches!(request.delay, PriorityDelay::Add(ms) if ms >= *took_ms) {
-                    request.delay = PriorityDelay::Add(*took_ms);
-                }
-            }
+    /// Returns the fencing that satisfies a request, if any.
+    ///
+    /// # Errors
+    /// The peer may be booting: a device that is slower than a reboot would kill each new boot,
+    /// forever. Unlike a delay, the repetition of a failed request keeps to this node's turns.
+    pub(super) fn check_last_fencing(
+        &mut self,
+        now: Mono,
+        request: &Request,
+    ) -> Result<Option<Record>, Failure> {
+        let last = self.last_fenced.get_mut(&request.target);
+        let Some((_, last)) = last.filter(|(at, _)| now.since(*at) < request.tolerance_ms) else {
+            return Ok(None);
+        };
+        let until = match last {
+            LastFencing::Proof(record) => return Ok(Some(record.clone())),
+            LastFencing::Overtaken { took_ms } => now.plus(*took_ms),
+            LastFencing::Booting { until } => *until,
+        };
+        *last = LastFencing::Booting { until };
+        if now < until {
+            let text = format!(
+                "{} may still be booting after its last fencing",
+                request.target
+            );
+            return Err(Failure::Failed(text));
         }
-        None
+        Ok(None)
     }
 }

@@ -495,26 +495,23 @@ fn fencing_by_an_operator_counts_in_two_node_mode() {
 
 #[test]
 fn peer_that_boots_faster_than_the_device_acts_gets_time_to_return() {
-    for returns in [true, false] {
-        let mut net = cluster();
-        net.configure(&["h1"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
-        let request = Request {
-            term: None,
-            client: TWO_NODE_CLIENT.into(),
-            tolerance_ms: 6_000,
-            ..request("h3")
-        };
+    let mut net = cluster();
+    net.configure(&["h1"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
+    let request = Request {
+        term: None,
+        client: TWO_NODE_CLIENT.into(),
+        tolerance_ms: 60_000,
+        ..request("h3")
+    };
+    net.fence_with("h1", request.clone());
+    net.send_event("h1", Event::Restarted("h3".into()));
+    net.advance_to(6_000);
+    net.finish_run(0);
+    // An agent that started between two requests could do so in the peer's turn.
+    for at in [11_000, 16_000, 21_000] {
+        net.advance_to(at);
+        assert!(net.runs.is_empty());
         net.fence_with("h1", request.clone());
-        net.send_event("h1", Event::Restarted("h3".into()));
-        net.advance_to(6_000);
-        net.finish_run(0);
-        net.log();
-        net.fence_with("h1", request);
-        net.advance_to(11_900);
-        if returns {
-            assert_eq!(net.withdraw(), CANCELLED);
-        }
-        net.advance_to(12_000);
-        assert_eq!(net.runs.is_empty(), returns);
     }
+    assert_eq!(net.runs.len(), 1);
 }
