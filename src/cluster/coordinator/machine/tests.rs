@@ -836,6 +836,20 @@ fn approved_shutdown_is_repeated_only_after_a_delay() {
 }
 
 #[test]
+fn leader_repeats_its_own_approval_at_once() {
+    let mut w = World::new(&[]);
+    w.lead();
+    w.plan(vec![]);
+    w.write(&Command::modify("status", shutdown_requested_state("1")));
+    for approvals in 1..=2 {
+        w.plan(vec![synapse(1, ActionKind::Cluster, "do_shutdown", 1, &[])]);
+        assert_eq!(w.node_requests.len(), approvals);
+        w.machine.request_plan(PlanReason::Complete);
+        w.step(Event::Tick);
+    }
+}
+
+#[test]
 fn unsatisfiable_input_ends_transition_without_replan() {
     let mut w = World::new(&[]);
     w.lead();
