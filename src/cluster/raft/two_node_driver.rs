@@ -243,7 +243,7 @@ impl Raft {
     }
 
     /// Returns the number of the pending [`TwoNodeRequest::Fence`] if the peer has started
-    /// responding again without having restarted. The caller should cancel the request if that is
+    /// responding again, or has restarted. The caller should cancel the request if that is
     /// still possible, and then report the request to [`Self::peer_fenced`] as failed.
     pub fn withdrawable_fencing(&self) -> Option<u64> {
         let protocol = self.inner.two_node.lock_state();
@@ -493,6 +493,13 @@ impl Inner {
         self.update_voting_status();
         let mut protocol = self.two_node.lock_state();
         if protocol.peer == Some(from) {
+            if protocol.machine.withholds(hello) {
+                // The silence of the previous incarnation is no reason to fence this one.
+                self.two_node
+                    .last_response
+                    .fetch_max(Mono::now().0, Ordering::Relaxed);
+                return Reply::Refused("a fence device may still act".into());
+            }
             self.record_peer_hello(&mut protocol, Event::Asked(hello), hello);
         }
         Reply::Hello(self.own_hello(&protocol))
@@ -501,18 +508,11 @@ impl Inner {
     fn record_peer_hello(&self, protocol: &mut TwoNodeState, event: Event, hello: Hello) {
         protocol.peers_term = protocol.peers_term.max(hello.term);
         let incarnation = protocol.machine.peer_incarnation();
-        let was_fencing = protocol.machine.phase() == Phase::Fencing;
         let _ = self.two_node.step(protocol, event);
         if protocol.machine.peer_incarnation() == incarnation {
             return;
         }
         protocol.peer_restarts += 1;
-        if was_fencing {
-            // The silence of the previous incarnation is no reason to fence this one.
-            self.two_node
-                .last_response
-                .fetch_max(Mono::now().0, Ordering::Relaxed);
-        }
         if protocol.machine.phase() == Phase::Alone {
             protocol.proof = None;
         }
@@ -542,7 +542,7 @@ impl Inner {
         self.two_node
             .last_response
             .fetch_max(Mono::now().0, Ordering::Relaxed);
-        if number > protocol.answered {
+        if number > protocol.answered && !protocol.machine.withholds(hello) {
             protocol.answered = number;
             self.record_peer_hello(&mut protocol, Event::Answered(hello), hello);
         }

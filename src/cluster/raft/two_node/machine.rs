@@ -117,6 +117,14 @@ impl Machine {
         self.peer_responding.then_some(self.target.1)
     }
 
+    /// Returns whether a message must be dropped, as the network might drop it. A peer that restarts
+    /// during its fencing thus waits until that is withdrawn or done: the device may yet kill it.
+    pub(crate) fn withholds(&mut self, hello: Hello) -> bool {
+        let has_restarted = self.phase == Phase::Fencing && self.target.0 != Some(hello.life);
+        self.peer_responding |= has_restarted;
+        has_restarted
+    }
+
     /// Returns whether Raft may send messages, campaign and lead.
     pub fn is_raft_enabled(&self) -> bool {
         match self.phase {

@@ -328,10 +328,9 @@ async fn nodes_whose_whole_log_is_purged_find_each_other_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn peer_that_restarts_during_its_fencing_gets_a_new_timeout() {
+async fn peer_that_restarts_during_its_fencing_waits_for_the_result() {
     let cluster = two_node_cluster().await;
     let survivor = cluster.node(ONE);
-    let restarts = survivor.peer_restarts();
     cluster.kill(TWO).await;
     wait_for_fencing_request(&survivor).await;
     // The survivor hears the restarted peer's requests, but gets no response to its own.
@@ -339,12 +338,17 @@ async fn peer_that_restarts_during_its_fencing_gets_a_new_timeout() {
         Some(Box::new(|from, _, _| from == ONE));
     let restarted_at = crate::clock::Mono::now();
     cluster.start(TWO).await;
-    let is_noticed = || survivor.peer_restarts() > restarts;
+    let is_noticed = || survivor.withdrawable_fencing().is_some();
     cluster
         .wait_until("the restart is noticed", is_noticed)
         .await;
     let silent_ms = survivor.two_node().expect("the mode is on").silent_ms;
     assert!(silent_ms <= crate::clock::Mono::now().since(restarted_at));
+    assert_eq!(phase(&cluster.node(TWO)), Some(Phase::Waiting));
+    *cluster.network.drops.lock().expect("lock not poisoned") = None;
+    let number = survivor.withdrawable_fencing().expect("it is pending");
+    survivor.peer_fenced(number, Err("withdrawn".into()), false);
+    wait_until_both_vote(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
