@@ -38,14 +38,18 @@ pub(crate) async fn write(raft: &Raft, write: &LogWrite, incarnation: u64) -> bo
                 timeout_ms: run.timeout_ms,
                 holds: run.holds,
             };
-            Transition::Arm(op, member.map(|it| (id, request(it))))
+            match (entry.term, member.map(request)) {
+                (Some(_), request) => Transition::Arm(op, request.map(|it| (id, it))),
+                (None, Some(request)) => Transition::BeginFencing(id, request),
+                (None, None) => return true,
+            }
         }
         (LogWrite::Close(_), Some((id, _))) => Transition::EndFencing(id, None),
         (LogWrite::Close(_), None) => Transition::Withdraw(op),
     };
     let (client, seq) = raft.next_write();
     let write = ClientWrite {
-        term: matches!(write, LogWrite::Open(_)).then_some(entry.term),
+        term: entry.term.filter(|_| matches!(write, LogWrite::Open(_))),
         ..ClientWrite::cib(client, seq, raft::trusted_command(&transition).at(wall_s()))
     };
     loop {

@@ -16,8 +16,8 @@ use crate::terms::{NodeName, Term};
 pub struct LogEntry {
     /// The operation.
     pub op: OpId,
-    /// The term of the coordinator that has requested it.
-    pub term: Term,
+    /// The term of the coordinator that has requested it. An operator's run needs no permission.
+    pub term: Option<Term>,
     /// The node to fence or unfence.
     pub target: NodeName,
     /// `None` for the operation itself.

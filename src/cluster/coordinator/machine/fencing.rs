@@ -57,6 +57,16 @@ impl CoordinatorMachine {
         }
     }
 
+    /// Returns what a fencing that begins now applies to.
+    pub(super) fn fencing_target(&self, name: &NodeName) -> FencingTarget {
+        FencingTarget {
+            latest_incarnation: self.latest_incarnation_of(name),
+            recorded_incarnation: self.incarnation_of(name),
+            recorded_boot: self.recorded_boot(name),
+            ends_boot: self.fencing_ends_boot(name),
+        }
+    }
+
     fn request_fencing(
         &mut self,
         at: ActionRef,
@@ -65,12 +75,7 @@ impl CoordinatorMachine {
         target: NodeName,
         effects: &mut Vec<Effect>,
     ) {
-        let fencing_target = FencingTarget {
-            latest_incarnation: self.latest_incarnation_of(&target),
-            recorded_incarnation: self.incarnation_of(&target),
-            recorded_boot: self.recorded_boot(&target),
-            ends_boot: self.fencing_ends_boot(&target),
-        };
+        let fencing_target = self.fencing_target(&target);
         let t = self.transition_mut(at);
         t.fencing_targets.insert(action.id, fencing_target);
         let timeout_ms = t.execution.graph.fencing_timeout.ms;

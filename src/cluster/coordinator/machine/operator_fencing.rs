@@ -9,8 +9,8 @@ use crate::lifecycle::{FencingRequest, Hold, Proof, Record, Transition as Lifecy
 pub(super) struct AwaitedFencing {
     request: FencingRequest,
     pub(super) deadline: Mono,
-    /// The target's boot at that time.
-    boot: Option<u64>,
+    /// The target at that time.
+    target: FencingTarget,
 }
 
 impl CoordinatorMachine {
@@ -36,7 +36,7 @@ impl CoordinatorMachine {
             let first_seen = AwaitedFencing {
                 request: request.clone(),
                 deadline: now.plus(request.timeout_ms),
-                boot: self.recorded_boot(&self.name_of(request.target)),
+                target: self.fencing_target(&self.name_of(request.target)),
             };
             let deadline = self
                 .operator_fencing
@@ -63,15 +63,17 @@ impl CoordinatorMachine {
         let (id, delegate) = (proof.node, proof.delegate.clone());
         let name = self.members.get(&id).cloned();
         let Some(name) = name.filter(|_| proof.is_current(&self.cib)) else {
-            let awaited = self
+            // A coordinator that took over after the join has not kept the node unused.
+            let is_held = |it: &&AwaitedFencing| {
+                it.request.target == id && it.target.recorded_incarnation == proof.incarnation
+            };
+            if let Some(target) = self
                 .operator_fencing
                 .values()
-                .find(|it| it.request.target == id);
-            let target = FencingTarget {
-                recorded_boot: awaited.and_then(|it| it.boot),
-                ..FencingTarget::default()
-            };
-            if delegate != join::OPERATOR_DELEGATE {
+                .find(is_held)
+                .map(|it| it.target)
+                && delegate != join::OPERATOR_DELEGATE
+            {
                 self.note_late_fencing(now, &self.name_of(id), target, delegate);
             }
             let discard = Lifecycle::Discard(proof).command();
@@ -98,8 +100,8 @@ impl CoordinatorMachine {
         let mut holds = Vec::new();
         for it in self.operator_fencing.values() {
             let name = self.name_of(it.request.target);
-            // The device may yet kill the new boot.
-            if self.recorded_boot(&name) != it.boot {
+            // The device may yet kill the new incarnation.
+            if self.incarnation_of(&name) != it.target.recorded_incarnation {
                 holds.push((name.clone(), Hold::Use));
             }
             holds.push((name, it.request.holds));

@@ -17,18 +17,17 @@ impl Jobs {
     /// Returns whether a job's agent may start now. If not, asks for that permission.
     pub(super) fn ensure_permitted(&mut self, at: usize, now: Mono, out: &mut StepOutput) -> bool {
         let job = &mut self.jobs[at];
-        let (
-            true,
-            JobKind::Fence {
-                op,
-                term: Some(term),
-                ..
-            },
-            Some(target),
-        ) = (self.log.is_used, &job.kind, &job.target)
-        else {
+        if !self.log.is_used {
             return job.ensure_confirmed(now, out);
-        };
+        }
+        if !matches!(job.kind, JobKind::Fence { term: Some(_), .. }) {
+            let is_confirmed = job.ensure_confirmed(now, out);
+            // The entry only keeps the target unused: the agent may outlast its operation.
+            if is_confirmed && job.action != "on" {
+                self.propose_run(at, now, VALID_MS);
+            }
+            return is_confirmed;
+        }
         let mut valid_ms = VALID_MS;
         if let Some(arming) = &job.arming {
             let (EntryState::Committed { .. }, age_ms) = self.log.require(now, &arming.entry)
@@ -43,6 +42,15 @@ impl Jobs {
             // This daemon was suspended, and the permission is stale; or commits take this long.
             valid_ms = 2 * age_ms;
         }
+        self.propose_run(at, now, valid_ms);
+        false
+    }
+
+    fn propose_run(&mut self, at: usize, now: Mono, valid_ms: u64) {
+        let job = &mut self.jobs[at];
+        let (JobKind::Fence { op, term, .. }, Some(target)) = (&job.kind, &job.target) else {
+            return;
+        };
         self.next += 1;
         let holds = if job.action == "on" {
             Hold::Fencing
@@ -62,7 +70,6 @@ impl Jobs {
         };
         self.log.require(now, &entry);
         job.arming = Some(Arming { entry, valid_ms });
-        false
     }
 
     pub(super) fn drop_refused_jobs(&mut self, now: Now, out: &mut StepOutput) {

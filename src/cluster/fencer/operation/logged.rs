@@ -21,7 +21,7 @@ impl Operation {
             .filter(|_| self.end.is_none() && !self.is_cancelling())?;
         Some(LogEntry {
             op: self.id.clone(),
-            term,
+            term: Some(term),
             target: self.request.target.clone(),
             run: None,
         })

@@ -11,18 +11,22 @@ fn proof(delegate: &str) -> Proof {
     }
 }
 
+fn h3_fences_h2(holds: Hold) -> FencingRequest {
+    FencingRequest {
+        target: NodeId(2),
+        requester: NodeId(3),
+        incarnation: 30,
+        timeout_ms: 60_000,
+        holds,
+    }
+}
+
 /// Returns a cluster in which an operator on h3 is fencing h2, which the policy wants fenced too.
 fn both_fence_h2() -> World {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
-    let request = FencingRequest {
-        target: NodeId(2),
-        requester: NodeId(3),
-        incarnation: 30,
-        timeout_ms: 60_000,
-        holds: Hold::Fencing,
-    };
+    let request = h3_fences_h2(Hold::Fencing);
     w.write(&Transition::BeginFencing("id".into(), request).command());
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
@@ -92,13 +96,7 @@ fn proof_that_a_join_has_overtaken_is_discarded() {
 #[test]
 fn node_is_not_used_while_the_agent_of_an_earlier_leader_runs() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
-    let run = FencingRequest {
-        target: NodeId(2),
-        requester: NodeId(3),
-        incarnation: 30,
-        timeout_ms: 60_000,
-        holds: Hold::Use,
-    };
+    let run = h3_fences_h2(Hold::Use);
     w.write(&Transition::Request("op".into(), Some(NodeId(2))).command());
     w.write(&Transition::Arm("op".into(), Some(("run".into(), run))).command());
     w.lead();
@@ -121,28 +119,24 @@ fn node_may_exit_only_once_its_approval_is_committed() {
 }
 
 #[test]
-fn boot_during_an_operators_fencing_is_neither_used_nor_fenced_again() {
-    let mut w = World::new(&[("stonith-enabled", "true")]);
-    w.lead();
-    w.restart(2, 20, 5, false);
-    w.settle();
-    let request = FencingRequest {
-        target: NodeId(2),
-        requester: NodeId(3),
-        incarnation: 30,
-        timeout_ms: 60_000,
-        holds: Hold::Fencing,
-    };
-    w.write(&Transition::BeginFencing("id".into(), request).command());
-    assert_eq!(
-        Record::read(&w.cib).operator_fencing_node(NodeId(2)),
-        Some(NodeId(3))
-    );
-    w.restart(2, 21, 6, false);
-    w.plan(vec![run(1, "monitor", 2, &[])]);
-    assert!(w.commands.is_empty());
-    w.write(&Transition::EndFencing("id".into(), Some(proof("h3"))).command());
-    assert_eq!(w.commands.len(), 1);
-    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
-    assert_eq!(w.state("2", "fenced-incarnation").as_deref(), Some("21"));
+fn join_during_an_operators_fencing_is_neither_used_nor_fenced_again() {
+    for boot in [5, 6] {
+        let mut w = World::new(&[("stonith-enabled", "true")]);
+        w.lead();
+        w.restart(2, 20, 5, false);
+        w.settle();
+        let request = h3_fences_h2(Hold::Fencing);
+        w.write(&Transition::BeginFencing("id".into(), request).command());
+        assert_eq!(
+            Record::read(&w.cib).operator_fencing_node(NodeId(2)),
+            Some(NodeId(3))
+        );
+        w.restart(2, 21, boot, false);
+        w.plan(vec![run(1, "monitor", 2, &[])]);
+        assert!(w.commands.is_empty());
+        w.write(&Transition::EndFencing("id".into(), Some(proof("h3"))).command());
+        assert_eq!(w.commands.len(), 1);
+        w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+        assert_eq!(w.state("2", "fenced-incarnation").as_deref(), Some("21"));
+    }
 }

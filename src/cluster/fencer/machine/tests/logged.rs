@@ -112,4 +112,7 @@ fn power_returns_and_operators_fence_without_the_log() {
         },
     );
     assert_eq!(net.log(), "h2: a off h3");
+    assert_eq!(net.decide("h2", true), "+", "the run is announced");
+    net.finish_run(0);
+    assert_eq!(net.decide("h2", true), "-");
 }
