@@ -3,7 +3,8 @@
 //!
 //! The restart is refused unless the new binary accepts the settings and could rejoin the cluster.
 //! The daemon waits for start and stop operations in progress and transfers leadership. It then
-//! exits as if it had crashed; the next daemon is designed to recover from a crash.
+//! exits as if it had crashed; the next daemon is designed to recover from a crash. A shutdown
+//! cancels it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

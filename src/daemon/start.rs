@@ -412,18 +412,15 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         "the address watcher",
         addresses.sync_listeners(raft.clone()),
     );
-    supervisor.spawn(
-        "the reload handler",
-        super::reload::exit_on_signal(
-            executor.clone(),
-            Some(super::reload::Member {
-                raft: raft.clone(),
-                presence: presence.clone(),
-                router: reload_requests,
-                socket: paths.socket.clone(),
-            }),
-        ),
-    );
+    let mut reload = tokio::spawn(super::reload::exit_on_signal(
+        executor.clone(),
+        Some(super::reload::Member {
+            raft: raft.clone(),
+            presence: presence.clone(),
+            router: reload_requests,
+            socket: paths.socket.clone(),
+        }),
+    ));
     let is_shutting_down = Arc::<AtomicBool>::default();
     supervisor.spawn(
         "the progress monitor",
@@ -475,6 +472,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         Ok(why) = tokio::spawn(raft.stopped()) => Some(format!("raft has stopped: {why}")),
         ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's main loop failed: {e}"))),
         Some(why) = failures.recv() => Some(why),
+        _ = &mut reload => Some("the reload handler has ended".into()),
         Ok(why) = tokio::spawn(duplicate) => Some(why),
         Ok(Some(())) = tokio::spawn(super::process_alias::await_kill(paths.clone())) => Some("pacemakerd was killed".into()),
         Ok(()) = tokio::spawn(renamed) => Some(super::names::restart(&paths, &guard_client, is_idle).await),
@@ -483,6 +481,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         // Resources keep running until the next daemon takes over, or the guard stops them.
         anyhow::bail!("{why}");
     }
+    // The next daemon would know nothing of the shutdown.
+    reload.abort();
     is_shutting_down.store(true, Ordering::Relaxed);
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     let (mut outcome, stopping_since) = (stop::ShutdownOutcome::Clean, Mono::now());

@@ -184,7 +184,7 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     });
     let service = Arc::clone(&proxy) as Arc<dyn AdminService>;
     let _tools = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
-    tokio::spawn(reload::exit_on_signal(executor.clone(), None));
+    let reload = tokio::spawn(reload::exit_on_signal(executor.clone(), None));
     // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tracing::info!(
@@ -201,7 +201,11 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
         proxy,
         connections: BTreeMap::new(),
     };
-    tokio::spawn(wait_for_shutdown(shutdown_handle, events.clone()));
+    tokio::spawn(wait_for_shutdown(
+        shutdown_handle,
+        reload.abort_handle(),
+        events.clone(),
+    ));
     driver.run(inbox, events, incoming, reports).await
 }
 
@@ -223,7 +227,11 @@ async fn listen(
     Err(last.context("no address to listen on")?.into())
 }
 
-async fn wait_for_shutdown(shutdown_handle: ShutdownHandle, events: mpsc::UnboundedSender<Input>) {
+async fn wait_for_shutdown(
+    shutdown_handle: ShutdownHandle,
+    reload: tokio::task::AbortHandle,
+    events: mpsc::UnboundedSender<Input>,
+) {
     let (Ok(mut terminate), Ok(mut interrupt)) = (
         signal(SignalKind::terminate()),
         signal(SignalKind::interrupt()),
@@ -237,6 +245,7 @@ async fn wait_for_shutdown(shutdown_handle: ShutdownHandle, events: mpsc::Unboun
         _ = interrupt.recv() => {}
         () = shutdown_handle.requested() => {}
     }
+    reload.abort();
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     // If the loop is gone, the process is already exiting.
     let _ = events.send(match pid1::is_contained() {
