@@ -10,7 +10,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [explore, stacks, operations, matrix, machines]
+        tier: [explore, stacks, faults, operations, matrix, machines]
     runs-on: [self-hosted, linux]
     steps:
       - uses: actions/checkout@v4

@@ -175,7 +175,13 @@ fn node_that_boots_slowly_is_not_fenced() {
         hosts.iter().for_each(|host| stage.lab.crash(host).unwrap());
         boot("host1");
         boot("host2");
-        sleep(Duration::from_secs(25));
+        let is_awaited = || count_in_logs(stage, "waiting for host3 until dc-deadtime") > 0;
+        stage
+            .cluster
+            .wait("the cold start", 60_000, is_awaited)
+            .unwrap();
+        // The loss timeout passes. The fault scenario `late-boot` waits beyond the default.
+        sleep(Duration::from_secs(7));
         assert_eq!(count_in_logs(stage, "fencing operation started"), 0);
         let confirmation = ["-F", "node", "clearstate", "host3"];
         stage.cluster.crm("host1", &confirmation).unwrap();

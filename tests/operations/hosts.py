@@ -1,4 +1,4 @@
-"""Three hosts in namespaces that boot systemd and run the packages. This process is their switch and client."""
+"""Hosts in namespaces that boot systemd and run the packages. This process is their switch and client."""
 
 import os
 import shutil
@@ -135,11 +135,15 @@ class Host:
 class Cluster:
     """A new cluster, on whose hosts `preparation` has run."""
 
-    def __init__(self, preparation):
-        self.hosts = [Host(name) for name in NAMES]
-        for host in self.hosts:
+    def __init__(self, preparation, roles=("voter",) * 3):
+        self.hosts = [Host(f"host{n + 1}") for n in range(len(roles))]
+        self.workers = [host.name for host, role in zip(self.hosts, roles) if role not in ("witness", "remote")]
+        for host, role in zip(self.hosts, roles):
             host.run(preparation)
-            command = "init" if host is self.any else "join " + self.any.run("systole token")[1].split()[-1]
+            if role == "remote":
+                host.run("systole remote join " + self.token(f"--remote {host.name}"))
+                continue
+            command = "init" if host is self.any else "join " + self.token(f"--role {role}")
             host.run(f"systole {command} --name {host.name} --address {host.address}")
             need("the daemon", lambda: self.any.succeeds("systole token"))
         self.await_online()
@@ -149,8 +153,11 @@ class Cluster:
     def any(self):
         return next(it for it in self.hosts if it.is_on)
 
+    def token(self, options):
+        return self.any.run(f"systole token {options}")[1].split()[-1]
+
     def await_online(self):
-        need("all nodes", lambda: "Online: [ host1 host2 host3 ]" in self.any.output("crm_mon -1"))
+        need("all nodes", lambda: f"Online: [ {' '.join(self.workers)} ]" in self.any.output("crm_mon -1"))
 
     def load(self, text, method="update"):
         (SHARED / "load.crm").write_text(text + "\n")

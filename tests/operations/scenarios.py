@@ -1,0 +1,362 @@
+"""Fault scenarios, named FAMILY:ARGUMENT:... host1 leads, and the service is on host2 unless an argument says otherwise."""
+
+from time import sleep
+
+from hosts import SHARED, need, within
+from ledger import Judged, primitive, runs, switch, where
+
+NAMES, FAMILIES = [], {}
+ALL, TWO, FOUR, WITNESS = (1, 2, 3), ["voter"] * 2, ["voter"] * 4, ["voter", "voter", "witness"]
+LOADS = {
+    "quick": lambda c, at: c.service(at),
+    "slow": lambda c, at: c.service(at, stop_s=3),
+    "hang": lambda c, at: c.service(at, bad_stop="hang", stop_timeout=8),
+    "fail": lambda c, at: c.service(at, bad_stop="fail"),
+    "outside": lambda c, at: c.service(at, outside=1, stop_s=3),
+    "outside-fail": lambda c, at: c.service(at, outside=1, bad_stop="fail"),
+    "group": lambda c, at: c.group(at, {}, {"stop_s": 1}, {"stop_s": 2}),
+    "outside-group": lambda c, at: c.group(at, {"outside": 1}, {"outside": 1, "stop_s": 2}),
+    "primary": lambda c, at: c.primary(at, demote_s=3, stop_s=3),
+    "outside-primary": lambda c, at: c.primary(at, demote_s=3, stop_s=3, outside=1),
+}
+FAULTS = {
+    "cut": lambda c, at: c.cut(at),
+    "crash": lambda c, at: c[at].crash(),
+    "deaf": lambda c, at: c.drop(at, inward=""),
+    "mute": lambda c, at: c.drop(at, outward=""),
+    "from-leader": lambda c, at: c.separate(at, 1),
+    "from-follower": lambda c, at: c.separate(at, 3),
+    "lossy": lambda c, at: c.drop(at, *["numgen random mod 10 < 1"] * 2),
+    "brief-cut": lambda c, at: c.interrupt(1.5, at),
+    "blackout": lambda c, at: c.interrupt(3, *ALL),
+    "freeze": lambda c, at: c.signal(at, "STOP"),
+    "kill": lambda c, at: c.signal(at, "KILL", restarts=False),
+    "kill-both": lambda c, at: c.signal(at, "KILL", "daemon|guard", restarts=False),
+    "restart": lambda c, at: c.signal(at, "KILL"),
+    "restart-guard": lambda c, at: c.signal(at, "KILL", "guard"),
+    "restart-both": lambda c, at: c.signal(at, "KILL", "daemon|guard"),
+    "cut-restart": lambda c, at: (c.cut(at), c.signal(at, "KILL")),
+    "cut-restart-both": lambda c, at: (c.cut(at), c.signal(at, "KILL", "daemon|guard")),
+    "stop": lambda c, at: c[at].run("systemctl stop systole; sleep 8; systemctl start systole"),
+    "cold": lambda c, at: [c[n].run(f"systemctl {verb} systole; sleep 3") for verb in ("stop", "start") for n in (2, 3, 1)],
+    "quorum": lambda c, at: (c[1].crash(), c[3].crash()),
+}
+HANDS_OFF = {
+    "cluster": "-F configure property maintenance-mode=true",
+    "node": "node maintenance host2",
+    "resource": "resource maintenance svc on",
+    "unmanaged": "resource unmanage svc",
+    "freeze": "configure property no-quorum-policy=freeze",
+}
+
+
+def family(cases):
+    def register(function):
+        name = function.__name__.replace("_", "-")
+        FAMILIES[name] = function
+        NAMES.extend(f"{name}:{it}" for it in cases.split())
+
+    return register
+
+
+def await_device(c):
+    need("the device", lambda: list(c[2].home.glob("request-*")))
+
+
+def serving(fencing, load="slow", at=2, **cluster):
+    c = Judged(fencing, **cluster)
+    LOADS[load](c, at)
+    return c
+
+
+@family("""none:crash:quick none:cut:slow none:cut:hang none:cut:fail none:cut:group none:cut:primary none:cut:outside
+    none:cut:outside-group none:cut:outside-primary none:deaf:slow none:mute:slow none:cut:slow:1 none:freeze:slow
+    none:freeze:hang none:freeze:group none:freeze:primary none:kill:slow none:cut-restart:slow none:cut-restart-both:quick
+    power:cut:outside-fail power:freeze:primary power:kill-both:slow power:deaf:outside:1 slow:cut:outside-primary
+    slow:mute:outside watchdog:cut:outside-fail watchdog:kill-both:slow watchdog:freeze:hang""")
+def loss(fencing, fault, load, at=2):
+    """What a lost node ran must never run beside its successor."""
+    c = serving(fencing, load, at)
+    c.begin(at)
+    FAULTS[fault](c, at)
+    c.await_takeover()
+    c.judge(4)
+
+
+@family("""none:start:3 none:stop:2 none:promote:3 none:demote:2 none:migrate:2 none:migrate:3 power:migrate:3 slow:start:3
+    slow:promote:3 watchdog:migrate:3""")
+def during(fencing, action, victim):
+    """A node is cut off in the middle of an action."""
+    c, times = Judged(fencing), {"stop_s": 2, f"{action}_s": 4}
+    if action in ("promote", "demote"):
+        c.primary(**times)
+    elif action == "migrate":
+        c.service(outside=1, more="meta allow-migrate=true", **times)
+    else:
+        c.service(**times)
+    c.begin(victim)
+    c.load(f"location at {'dbs rule role=Promoted' if 'db' in c.needed else 'svc rule'} inf: #uname eq host3")
+    c.await_action(*((2, "migrate_to") if action == "migrate" else (victim, action)))
+    c.cut(victim)
+    c.judge(35 if action == "migrate" else 15)
+
+
+@family("none:5 none:6.5 slow:5 slow:6.5 watchdog:6")
+def heal(fencing, seconds):
+    """The network returns while the loss is being handled."""
+    c = serving(fencing)
+    c.begin(2)
+    c.interrupt(seconds, 2)
+    c.judge(20)
+
+
+@family("""none:brief-cut power:brief-cut watchdog:brief-cut none:blackout power:blackout none:lossy power:lossy none:restart
+    power:restart none:restart-guard none:restart-both none:from-follower
+    none:crash:1 none:freeze:1 power:crash:1 power:freeze:1""")
+def harmless(fencing, fault, *other):
+    """The fault is too small for a failover, or on another node."""
+    c = serving(fencing)
+    c.begin(*other, keep=["svc"])
+    FAULTS[fault](c, *other or [2])
+    c.judge(30 if fault == "lossy" else 14)
+
+
+@family("none:30 power:8 power:15 power:30")
+def blackout(fencing, seconds):
+    """No node is fenced for an outage of the whole network. With a device, nothing stops for 10 s."""
+    c = serving(fencing)
+    c.begin(keep=["svc"])
+    if int(seconds) > 10:
+        c.kept = []
+    c.interrupt(seconds, *ALL)
+    c.judge(10)
+
+
+@family("""none:cluster:cut none:node:cut none:resource:cut none:unmanaged:cut none:freeze:cut none:cluster:kill
+    none:unmanaged:kill none:node:stop none:cluster:stop none:cluster:cold none:cluster:cut-restart power:node:stop
+    power:unmanaged:quorum power:cluster:cold power:cluster:stop:2 power:cluster:cut:2""")
+def hands_off(fencing, how, fault, nodes=3):
+    """What the cluster does not manage must not be stopped."""
+    c = serving(fencing, roles=["voter"] * int(nodes))
+    c.crm(HANDS_OFF[how])
+    c.begin(*ALL, keep=["svc"])
+    FAULTS[fault](c, 2)
+    c.judge(16)
+
+
+@family("""none:manage:cluster none:unfreeze:freeze none:refresh:freeze none:standby broken:remove slow:remove none:remove
+    broken:no-fencing none:demote none:rename""")
+def operator(fencing, command, before=None):
+    """An operator acts while a node is cut off and still runs the service. The command may be refused."""
+    c = Judged(fencing, FOUR[: 3 + (command == "demote")])
+    c.service(**{"outside": 1, "stop_s": 15} if command == "rename" else {"stop_s": 3})
+    if before:
+        c.crm(HANDS_OFF[before])
+    c.begin(2)
+    c.needed = []
+    c.cut(2)
+    sleep(8 if command == "rename" else 2)
+    lines = {
+        "manage": "configure property maintenance-mode=false",
+        "unfreeze": "configure property no-quorum-policy=stop",
+        "refresh": "resource refresh svc",
+        "standby": "node standby host2",
+        "remove": "cluster remove host2",
+        "no-fencing": "configure property stonith-enabled=false",
+        "demote": "cluster role host2 learner",
+        "rename": "configure rename svc new",
+    }
+    print(c[1].output(f"timeout 30 systole crm {lines[command]}"))
+    c.judge(20)
+
+
+@family("none:reload none:demote power:demote")
+def degraded(fencing, work):
+    """One of three voters is down. Work on another must be refused or harmless."""
+    c = serving(fencing, at=1)
+    c.begin(3, keep=["svc"])
+    c[3].crash()
+    sleep(4)
+    print(c[2].output("systemctl reload systole" if work == "reload" else "crm cluster role host2 learner"))
+    c.judge(15)
+
+
+@family("none power")
+def voter_change(fencing):
+    """The leader is lost while four voters become three."""
+    c = serving(fencing, roles=FOUR)
+    c.begin(1, keep=["svc"])
+    c.crm("cluster role host4 learner")
+    c[1].crash()
+    need("a leader", lambda: c[3].succeeds("crm_attribute -n note -v 1"), 25)
+    c.judge(12)
+
+
+@family("power:cut power:crash power:freeze login:cut slow:cut broken:cut broken:brief-cut power:brief-cut")
+def two_node(fencing, fault):
+    c = serving(fencing, "outside", roles=TWO)
+    if fencing == "broken" or fault == "brief-cut":
+        c.begin(keep=["svc"])
+    else:
+        c.begin(1, 2)
+    FAULTS[fault](c, 2)
+    c.judge(20)
+
+
+@family("USR2 KILL")
+def alone(signal):
+    """The peer cannot be fenced, and then the survivor's daemon restarts."""
+    c = serving("broken", at=1, roles=TWO)
+    c.begin(2, keep=["svc"])
+    c[2].crash()
+    sleep(13)
+    c.signal(1, signal)
+    c.judge(15)
+
+
+@family("none:cut:2 none:from-leader:2 none:crash:3 power:cut:2 power:crash:3")
+def witness(fencing, fault, at):
+    c = serving(fencing, roles=WITNESS)
+    c.begin(at, *[1] * (fault == "from-leader"), keep=["svc"] * (at == "3"))
+    FAULTS[fault](c, at)
+    c.judge(15)
+
+
+@family("none:slow:4 none:primary:4 none:slow:2 none:slow:2:4 power:slow:4 power:slow:2")
+def remote(fencing, load, *lost):
+    """The service is on the remote node host4, whose connection is on host2."""
+    c = serving(fencing, load, 4, roles=[*FOUR[:3], "remote"])
+    c.begin(*lost, keep=c.needed * ("4" not in lost))
+    c.cut(*lost)
+    c.judge(45)
+
+
+@family("none power watchdog")
+def failed_stop(fencing):
+    c = serving(fencing, "fail")
+    c.begin(2)
+    c.crm("resource move svc host3")
+    if fencing != "none":
+        c.await_takeover()
+    c.judge(10)
+
+
+@family("3 1")
+def two_operators(second):
+    """Two requests to fence a node overlap, and the device runs once."""
+    c = serving("slow")
+    c.begin(2)
+    c[1].run("setsid -f stonith_admin --reboot host2")
+    await_device(c)
+    c[second].run("stonith_admin --reboot host2")
+    c.judge(10)
+    assert c.fenced == ["host2"], c.fenced
+
+
+@family("none power")
+def shutdown(fencing):
+    """All nodes stop at once, and the service needs 30 s."""
+    c = Judged(fencing)
+    c.service(stop_s=30, stop_timeout=60)
+    c.begin()
+    c.needed = c.kept = []
+    for host in c.hosts:
+        host.run("systemctl stop --no-block systole")
+    need("the exits", lambda: not any(it.succeeds("pgrep -f '^[^ ]+ daemon'") for it in c.hosts), 120)
+    c.judge(2)
+    assert all(it.is_clean for it in runs("svc")), "the service was killed"
+
+
+@family("30")
+def late_boot(seconds):
+    """After a power failure, one node boots late, but within dc-deadtime."""
+    c = serving("power", options="dc-deadtime=60s")
+    c.begin()
+    c.kept = []
+    c.cut(*ALL)
+    c.destroy()
+    c[1].power_on()
+    c[2].power_on()
+    assert not within(int(seconds), lambda: c.fenced)
+    c[3].power_on()
+    c.judge(5)
+
+
+@family("none")
+def blocked(fencing):
+    """A monitor with on-fail=block fails because its node is cut off."""
+    c = Judged(fencing)
+    c.add(primitive("svc", "", 9, "on-fail=block", outside=1, stop_s=6) + "location at svc 500: host2", ["svc"], 2)
+    c.begin(2)
+    c.cut(2)
+    c[2].run("touch /run/ledger-svc.fails")
+    c.judge(30)
+
+
+@family("maintenance-mode")
+def expired_option(name):
+    """An option's rule has expired, so it must not prevent a failover."""
+    c = serving("none")
+    c[1].run(f"""cibadmin -C -o crm_config -X '<cluster_property_set id="window"><rule id="r" score="INFINITY">
+        <date_expression id="d" operation="lt" end="2020-01-02"/></rule>
+        <nvpair id="n" name="{name}" value="true"/></cluster_property_set>'""")
+    c.begin(2)
+    c[2].crash()
+    c.judge(3)
+
+
+@family("1.5")
+def unused_outlet(seconds):
+    """The second level's outlet is always off, which says nothing about the node."""
+    (SHARED / "device2").write_text("unused")
+    c = serving("power", devices=switch("bmc") + switch("outlet", "2") + "fencing_topology host2: bmc outlet\n")
+    c.begin(keep=["svc"])
+    c.interrupt(seconds, 2)
+    c.judge(8)
+
+
+@family("none")
+def demote_policy(fencing):
+    """With no-quorum-policy=demote, an isolated instance keeps running if it demotes within its stop-grace."""
+    c = Judged(fencing, options="no-quorum-policy=demote")
+    c.primary()
+    c.begin(2)
+    c.cut(2)
+    c.await_takeover()
+    c.judge(3)
+    assert "host2" not in where("db") and c[2].succeeds("pgrep -f 'Ledger [s]erve db'")
+
+
+@family("reboot:3 reboot:2 start:3 confirm:3")
+def overtaken(how, nodes):
+    """The service's preferred node returns before the device acts. It must not be given the service."""
+    c = serving("slowest", roles=["voter"] * int(nodes))
+    c.load("location at svc inf: host2")
+    c.begin(2)
+    c[2].run("systemctl stop systole" if how == "start" else "ip link set eth0 down")
+    if how != "reboot":
+        c[1].run("setsid -f stonith_admin --fence host2")
+    await_device(c)
+    if how == "start":
+        c[2].run("systemctl start systole")
+    else:
+        c[2].crash()
+        if how == "confirm":
+            need("the confirmation", lambda: c[1].succeeds("crm -F node clearstate host2"))
+        c[2].power_on()
+    need("the power cut", lambda: c.fenced)
+    assert within(10, lambda: set(where("svc")) - {"host2"}), "the service waits for a second fencing"
+    c.judge(3)
+    assert len(runs("svc")) == 2, runs("svc")
+
+
+@family("none")
+def reload_in_shutdown(fencing):
+    """A package upgrade must not turn a shutdown into a restart."""
+    c = serving(fencing)
+    c.begin(2)
+    c.signal(2, "TERM")
+    c.await_action(2, "stop")
+    c.signal(2, "USR2")
+    c.judge(12)
+    assert not c[2].succeeds("systemctl is-active systole")
