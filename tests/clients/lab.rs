@@ -26,7 +26,10 @@ use systole::xml::{self, Element, Limits, XPath};
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[("lab::hold", "/", hold)];
 
 /// The binary under test.
-pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_systole");
+pub(crate) const PROGRAM: &str = match option_env!("SYSTOLE_TEST_PROGRAM") {
+    Some(packaged) => packaged,
+    None => env!("CARGO_BIN_EXE_systole"),
+};
 
 /// The lab directory, which has the same path on every host.
 const TOP: &str = "/run/systole-lab";

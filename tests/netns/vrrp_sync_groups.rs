@@ -133,11 +133,7 @@ fn all_members_are_master_or_none() {
     both_at(&lab, "host1", "it is high again");
 
     // One speaker dies without sending a final advert. The newest match may be a speaker's child.
-    shell(
-        &lab,
-        "host1",
-        "kill -9 $(pgrep -of '[a]gent vrrp speak')",
-    );
+    shell(&lab, "host1", "kill -9 $(pgrep -of '[a]gent vrrp speak')");
     both_at(&lab, "host2", "one was killed");
     for name in ["gw-out", "gw-in"] {
         good(&leg(&lab, "stop", name, "priority=150"));
