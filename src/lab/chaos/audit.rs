@@ -233,7 +233,7 @@ impl ChaosTest<'_> {
         let down = self.world.hosts.iter().find(|host| {
             !self.is_healthy(host)
                 || supervision.reboots.contains_key(*host)
-                || supervision.expected_exits.contains(*host)
+                || supervision.expected_exits.contains(*host) && !self.has_refused_reload(host)
         });
         let is_fencing = !self.lab.switch.is_idle();
         down.map(|host| format!("the daemon on {host} is down or about to restart"))

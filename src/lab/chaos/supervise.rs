@@ -183,6 +183,13 @@ impl ChaosTest<'_> {
         self.signal(host, Signal::USR2)
     }
 
+    /// Whether a daemon refused its latest reload, as it must while it could not rejoin.
+    pub(super) fn has_refused_reload(&self, host: &str) -> bool {
+        let log = std::fs::read_to_string(self.lab.log(host, "daemon")).unwrap_or_default();
+        let restarted = log.rfind("restarting the daemon");
+        log.rfind("the next daemon could not rejoin") > restarted
+    }
+
     pub(super) fn signal(&self, host: &str, signal: Signal) -> Result<(), HarnessError> {
         self.unless_off(host, self.cluster.signal_daemon(host, signal))
     }
