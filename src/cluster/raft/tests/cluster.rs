@@ -136,6 +136,14 @@ impl Cluster {
         for _ in 0..2 {
             cluster = cluster.join(MemberRole::Voter).await;
         }
+        // Followers that still have the joint configuration cannot elect a leader without node 1.
+        for id in cluster.dirs.keys() {
+            let has_left_joint = || {
+                let config = cluster.node(*id).inner.metrics().membership_config;
+                matches!(&config.membership().get_joint_config()[..], [voters] if voters.len() == 3)
+            };
+            cluster.wait_until("three voters", has_left_joint).await;
+        }
         cluster
     }
 
