@@ -128,21 +128,27 @@ pub(crate) async fn dial_for_heartbeats(address: SocketAddr) -> io::Result<TcpSt
     let began = Instant::now();
     let rpc_address = SocketAddr::new(address.ip(), address.port().saturating_sub(1));
     let mut direct = pin!(dial(address));
-    let mut detour = pin!(dial_marked(rpc_address));
+    // A restarting daemon refuses the detour for a moment, and the direct attempt may never end.
+    let detour = async {
+        loop {
+            match dial_marked(rpc_address).await {
+                Ok(stream) => return stream,
+                Err(_) => tokio::time::sleep(REDIAL_DELAY).await,
+            }
+        }
+    };
     let result = match timeout(DETOUR_DELAY, &mut direct).await {
         Ok(result) => result,
         Err(_) => tokio::select! {
             biased;
             result = &mut direct => result,
-            detoured = &mut detour => return match detoured {
-                Ok(stream) => Ok(stream),
-                Err(_) => direct.await,
-            },
+            stream = detour => return Ok(stream),
         },
     };
     match result {
         // The daemon may only be restarting, so a silent RPC port must not delay the next attempt.
-        Err(error) => (timeout(began.elapsed() + REDIAL_DELAY, detour).await).unwrap_or(Err(error)),
+        Err(error) => (timeout(began.elapsed() + REDIAL_DELAY, dial_marked(rpc_address)).await)
+            .unwrap_or(Err(error)),
         connected => connected,
     }
 }
@@ -162,19 +168,26 @@ pub(crate) fn configure_socket(stream: &TcpStream, unacked_timeout: Duration) ->
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpSocket;
+
     use super::*;
+
+    /// They refuse connections until they listen. A closed listener may live on in a fork.
+    fn adjacent_ports() -> (TcpSocket, TcpSocket) {
+        let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        loop {
+            let (rpc, lease) = (TcpSocket::new_v4().unwrap(), TcpSocket::new_v4().unwrap());
+            rpc.bind(at(0)).unwrap();
+            if lease.bind(at(rpc.local_addr().unwrap().port() + 1)).is_ok() {
+                return (rpc, lease);
+            }
+        }
+    }
 
     #[tokio::test]
     async fn heartbeats_use_the_rpc_port_only_if_the_lease_port_is_closed() {
-        let (rpc, lease) = loop {
-            let rpc = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let next = SocketAddr::from(([127, 0, 0, 1], rpc.local_addr().unwrap().port() + 1));
-            // Refuses connections until it listens. A closed listener may live on in a fork.
-            let lease = tokio::net::TcpSocket::new_v4().unwrap();
-            if lease.bind(next).is_ok() {
-                break (rpc, lease);
-            }
-        };
+        let (rpc, lease) = adjacent_ports();
+        let rpc = rpc.listen(1).unwrap();
         let address = lease.local_addr().unwrap();
         let mut detoured = dial_for_heartbeats(address).await.unwrap();
         assert_eq!(detoured.peer_addr().unwrap(), rpc.local_addr().unwrap());
@@ -187,6 +200,22 @@ mod tests {
         let _listener = lease.listen(1).unwrap();
         let direct = dial_for_heartbeats(address).await.unwrap();
         assert_eq!(direct.peer_addr().unwrap(), address);
+    }
+
+    #[tokio::test]
+    async fn heartbeats_reach_a_restarted_daemon_whose_lease_port_drops_packets() {
+        let (rpc, lease) = adjacent_ports();
+        let address = lease.local_addr().unwrap();
+        // With a full accept queue, the kernel drops packets.
+        let (_full, mut queued) = (lease.listen(0).unwrap(), Vec::new());
+        while let Ok(stream) = timeout(DETOUR_DELAY, TcpStream::connect(address)).await {
+            queued.push(stream.unwrap());
+        }
+        let mut dialing = pin!(dial_for_heartbeats(address));
+        assert!(timeout(2 * DETOUR_DELAY, &mut dialing).await.is_err());
+        let rpc = rpc.listen(1).unwrap();
+        let stream = timeout(CONNECT_TIMEOUT, dialing).await.unwrap().unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), rpc.local_addr().unwrap());
     }
 
     #[test]
