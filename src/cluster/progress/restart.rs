@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use super::driver::{REPORT_LIFETIME_MS, TEST_TIMEOUT};
 use crate::clock::Mono;
 use crate::presence;
-use crate::raft::{Raft, STALLED_DISK_MS};
+use crate::raft::{Raft, STALLED_DISK_MS, TwoNodePhase};
 
 /// Interval between two tests of a connection, which may be in the middle of reconnecting.
 const RETEST_INTERVAL: Duration = Duration::from_millis(500);
@@ -22,6 +22,14 @@ pub async fn check_restart(raft: &Raft, presence: &presence::Handle) -> Result<(
     if raft.disk_failure().is_some() || !raft.test_disk(TEST_TIMEOUT).await {
         let stalled = || "the disk of the data directory is stalled".into();
         return Err(raft.disk_failure().unwrap_or_else(stalled));
+    }
+    // A daemon that starts in two-node mode fences no peer that it has not heard.
+    let has_lost_peer = raft.two_node().is_some_and(|it| match it.phase {
+        TwoNodePhase::Together => it.silent_ms >= REPORT_LIFETIME_MS,
+        phase => matches!(phase, TwoNodePhase::Fencing | TwoNodePhase::Deciding),
+    });
+    if has_lost_peer {
+        return Err("the peer does not respond, and has not been fenced".into());
     }
     let state = raft.local();
     let voters = || state.members.values().filter(|it| it.role.votes());
