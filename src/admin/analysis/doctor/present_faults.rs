@@ -1,4 +1,4 @@
-//! Faults that keep services down now. They are listed before any latent problem.
+//! Faults that keep services down or cost a vote now. They are listed before any latent problem.
 
 use super::{DoctorInput, Finding, Severity};
 use crate::coordinator::containment;
@@ -13,7 +13,34 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
         why: "The resource is blocked: it starts nowhere else, and the node cannot shut down cleanly.",
         command: block.remedy(),
     });
-    lost_quorum(input).into_iter().chain(blocks).collect()
+    lost_quorum(input)
+        .into_iter()
+        .chain(blocks)
+        .chain(witness_disks(input))
+        .collect()
+}
+
+/// A witness has no `node_state` in which it could be recorded as degraded.
+fn witness_disks(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let Some(cluster) = input.cluster else {
+        return Vec::new();
+    };
+    let failed = cluster.more["peers_without_disk"].as_array();
+    let witnesses = cluster
+        .members
+        .iter()
+        .filter(|it| !it.role.runs_resources());
+    (witnesses.map(|it| it.name.as_str()))
+        .filter(|name| failed.is_some_and(|all| all.iter().any(|it| it == name)))
+        .map(|name| Finding {
+            severity: Severity::Danger,
+            kind: "witness-disk",
+            object: name.to_owned(),
+            what: format!("the disk of the witness {name} fails"),
+            why: "It cannot vote, so the loss of another node may end quorum.",
+            command: format!("check df -h and dmesg on {name}"),
+        })
+        .collect()
 }
 
 fn lost_quorum(input: &DoctorInput<'_>) -> Option<Finding> {
