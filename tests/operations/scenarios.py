@@ -362,12 +362,14 @@ def reload_in_shutdown(fencing):
     assert not c[2].succeeds("systemctl is-active systole")
 
 
-@family("login")
+@family("slowest")
 def reload_in_fencing(fencing):
     """A package upgrade must not interrupt the fencing of the peer, which the next daemon could not repeat."""
     c = serving(fencing, roles=TWO)
     c.begin(2)
-    c[2].crash()
-    need("the agent", lambda: c[1].succeeds("pgrep -f '[s]witch (off|reboot)'"))
+    c.cut(2)
+    c.signal(2, "STOP")
+    await_device(c)
     c.signal(1, "USR2")
-    c.judge(5)
+    c.await_takeover()
+    c.judge(2)
