@@ -404,8 +404,12 @@ impl CoordinatorMachine {
                     "fencing {} failed: {reason}",
                     node.name
                 )));
+                // The node stays up, so any removal of its history is someone else's cleanup.
+                let t = self.transition_mut(at);
+                t.downed.retain(|it| !action.downed.contains(it));
+                let is_cleaned = action.downed.iter().any(|it| t.cleared.contains(it));
                 // Without a new plan, this one must still do what does not depend on the fencing.
-                if !stop {
+                if !stop || is_cleaned {
                     self.abort(
                         Abort::restart("Stonith failed"),
                         node.name.as_str(),

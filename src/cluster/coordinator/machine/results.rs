@@ -44,14 +44,14 @@ impl CoordinatorMachine {
                 self.abort(restart("Transient attribute change"), &name, effects);
             }
             CibChange::TransientGone { node } => {
-                if !self.takes_node_down(&node) {
+                if !self.note_removal(&node) {
                     let name = self.name_of_uuid(&node);
                     self.abort(restart("Transient attribute change"), &name, effects);
                 }
             }
             CibChange::HistoryGone { node } => {
                 self.rescan_foreign_operations();
-                if !self.takes_node_down(&node) && !self.has_started_cleanup(&node) {
+                if !self.note_removal(&node) && !self.has_started_cleanup(&node) {
                     let name = self.name_of_uuid(&node);
                     self.abort(restart("Resource state removal"), &name, effects);
                 }
@@ -66,9 +66,15 @@ impl CoordinatorMachine {
         self.transitions.values().filter(|t| t.abort.is_none())
     }
 
-    /// Whether a transition takes the node down. If so, the removal of its history is expected.
-    fn takes_node_down(&self, node: &str) -> bool {
-        self.unaborted().any(|t| t.downed.iter().any(|d| d == node))
+    /// Notes a removal from a node's status. Returns whether a transition takes the node down, and
+    /// therefore expects it.
+    fn note_removal(&mut self, node: &str) -> bool {
+        let mut unaborted = self.transitions.values_mut().filter(|t| t.abort.is_none());
+        let Some(t) = unaborted.find(|t| t.downed.iter().any(|it| it == node)) else {
+            return false;
+        };
+        t.cleared.insert(node.to_owned());
+        true
     }
 
     /// Whether a transition has started such an action on the node.
@@ -113,7 +119,7 @@ impl CoordinatorMachine {
         }
         // Any other removal, including a cleanup, aborts the transition, unless an action of this
         // graph has caused it and the graph remains valid.
-        if !self.takes_node_down(node) && !self.clears_probe_record(node, entry) {
+        if !self.note_removal(node) && !self.clears_probe_record(node, entry) {
             let name = self.name_of_uuid(node);
             self.abort(Abort::restart("Resource operation removal"), &name, effects);
         }

@@ -37,6 +37,8 @@ pub(super) struct Transition {
     /// Nodes that are going down because of an action in this graph. Only actions that have already
     /// started are included.
     pub(super) downed: Vec<String>,
+    /// Those of them whose status has lost entries since.
+    pub(super) cleared: BTreeSet<String>,
     /// The incarnation that each started fencing action targets.
     pub(super) fencing_targets: BTreeMap<ActionId, FencingTarget>,
 }
@@ -63,6 +65,7 @@ impl Transition {
             has_shutdown,
             has_notification,
             downed: Vec::new(),
+            cleared: BTreeSet::new(),
             fencing_targets: BTreeMap::new(),
         }
     }

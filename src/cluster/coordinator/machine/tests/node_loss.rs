@@ -346,6 +346,25 @@ fn impossible_fencing_delays_nothing_that_is_independent_of_it() {
 }
 
 #[test]
+fn cleanup_during_an_impossible_fencing_causes_a_plan() {
+    let mut w = World::new(&[]);
+    w.lead();
+    let mut fencing = synapse(2, ActionKind::Cluster, "stonith", 2, &[]);
+    fencing.action.downed = vec!["2".into()];
+    w.plan(vec![run(1, "monitor", 2, &[])]);
+    let probe = w.commands.remove(0);
+    w.result(&probe, 0);
+    w.plan(vec![fencing]);
+    let (plans, (key, _)) = (w.plan_requests.len(), w.fenced.remove(0));
+    let node = crate::cib::status::node_state::NodeIdentity::new(NodeId(2), NodeName::from("h2"));
+    let rsc = probe.action.rsc.as_ref().expect("it has a resource");
+    w.write(&crate::cib::status::record::cleaned(&node, &rsc.id));
+    let result = Err(FencingFailureReason::NoDevice("none".into()));
+    w.step(Event::Fenced { key, result });
+    assert_eq!(w.plan_requests.len(), plans + 1);
+}
+
+#[test]
 fn without_fencing_node_is_lost_only_after_lease_expiry() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
