@@ -315,8 +315,8 @@ pub const OPTIONS: &[ClusterOption] = &[
             Kind::Score,
             "10",
             Everyone,
-            "Number of consecutive failures after which fencing of a node is no longer retried \
-             automatically",
+            "Number of consecutive failures after which fencing of a node is retried only with \
+             a growing delay",
         ),
     ),
     option(
