@@ -66,6 +66,13 @@ fn new_leader_denies_lease_to_previously_fenced_incarnation() {
 }
 
 #[test]
+#[should_panic(expected = "Ended")]
+fn seeded_bug_proposes_a_join_that_the_log_refuses() {
+    crate::seeded::seed(Some(crate::seeded::Bug::CondemnForgotten));
+    new_leader_denies_lease_to_previously_fenced_incarnation();
+}
+
+#[test]
 fn coordinator_confirmed_as_fenced_loses_its_lease() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
