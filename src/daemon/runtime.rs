@@ -71,6 +71,11 @@ pub(super) fn duplicate_marker(paths: &Paths) -> Option<PathBuf> {
     Some(create_subdirectory(paths, "node")?.join("duplicate"))
 }
 
+/// The file through which a daemon in two-node mode passes on its right to fence the peer.
+pub(super) fn succession_file(paths: &Paths) -> Option<PathBuf> {
+    Some(create_subdirectory(paths, "node")?.join("succession"))
+}
+
 /// Identifies this boot of the machine, or this run of the container; 0 if unknown.
 pub(super) fn boot_id() -> u64 {
     let Ok(boot) = std::fs::read_to_string("/proc/sys/kernel/random/boot_id") else {

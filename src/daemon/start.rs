@@ -323,11 +323,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         timing: timing.presence,
     };
     let mut node = node::Machine::new(node_settings, Mono::now(), state.cib.clone(), state.index);
-    let last_lease = guard_dir.as_deref().and_then(Journal::last_lease);
-    if state.two_node && last_lease.is_some_and(|it| it.keep) {
-        await_two_node_phase(&raft).await;
-        node.keep_running_while_waiting();
-    }
+    resume_two_node_mode(&raft, &paths, &mut node).await;
     let transitions = coordinator.clone();
     let is_idle = move || !transitions.status().busy;
     supervisor.spawn(
@@ -541,6 +537,22 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     alerts.finish().await;
     tracing::info!(node = %name, "cluster services stopped on {name}");
     Ok(())
+}
+
+/// Continues what the previous daemon of this boot was doing about its peer.
+async fn resume_two_node_mode(raft: &Raft, paths: &Paths, node: &mut node::Machine) {
+    if raft.local().two_node {
+        await_two_node_phase(raft).await;
+        let last_lease = runtime::guard_dir(paths).and_then(|it| Journal::last_lease(&it));
+        if last_lease.is_some_and(|it| it.keep) {
+            node.keep_running_while_waiting();
+        }
+    }
+    if let Some(path) = runtime::succession_file(paths)
+        && let Err(e) = raft.open_succession(&path, runtime::boot_id())
+    {
+        tracing::warn!(error = %e, "failed to open {}: {e}", path.display());
+    }
 }
 
 /// Waits briefly until Raft has read its voters. Before that, the node would act as outside

@@ -214,6 +214,44 @@ def alone(signal):
     c.judge(15)
 
 
+@family("login:crash:1:0 login:crash:2:0 broken:crash:1:13 slow:cut:1:3 slow:cut:2:3 broken:cut:1:13")
+def successor(fencing, fault, at, seconds):
+    """One of two nodes loses its peer, and its daemon crashes before that is fenced. A broken device is then repaired."""
+    peer = 3 - int(at)
+    c = serving(fencing, at=peer, roles=TWO)
+    c.begin(peer, *[at] * (fault == "cut"))
+    FAULTS[fault](c, peer)
+    sleep(int(seconds))
+    c.signal(at, "KILL")
+    sleep(8)
+    (SHARED / "device").write_text("login")
+    need("the fencing", lambda: c.fenced, 60)
+    c.judge(25)
+    assert len(set(c.fenced)) == 1, c.fenced
+
+
+@family("1 2")
+def successor_in_maintenance(at):
+    """The last write before a partition and a crash of the daemon forbids fencing."""
+    c = serving("power", roles=TWO)
+    c.begin(keep=["svc"])
+    c.crm(HANDS_OFF["cluster"])
+    sleep(1)
+    FAULTS["cut-restart"](c, at)
+    c.judge(45)
+
+
+@family("1 2")
+def late_successor(at):
+    """A daemon returns while a slow device is fencing it. It must not fence its peer in return."""
+    c = serving("slowest", at=3 - int(at), roles=TWO)
+    c.begin(at, keep=["svc"])
+    c.signal(at, "KILL", restarts=False)
+    need("the device", lambda: list(c[at].home.glob("request-*")))
+    c[at].run("systemctl start systole")
+    c.judge(45)
+
+
 @family("none:cut:2 none:from-leader:2 none:crash:3 power:cut:2 power:crash:3")
 def witness(fencing, fault, at):
     c = serving(fencing, roles=WITNESS)

@@ -203,7 +203,7 @@ impl Driver {
                 responded_at,
                 supported_at: self.presence.snapshot().heard,
             });
-            self.raft.set_peer_verdict(verdict);
+            self.raft.set_peer_verdict(verdict, report.heard_at);
             sleep(VERDICT_INTERVAL).await;
         }
     }

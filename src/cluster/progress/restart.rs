@@ -23,7 +23,7 @@ pub async fn check_restart(raft: &Raft, presence: &presence::Handle) -> Result<(
         let stalled = || "the disk of the data directory is stalled".into();
         return Err(raft.disk_failure().unwrap_or_else(stalled));
     }
-    // A daemon that starts in two-node mode fences no peer that it has not heard.
+    // A restart would delay the fencing, and nothing would be monitored until it succeeds.
     let has_lost_peer = raft.two_node().is_some_and(|it| match it.phase {
         TwoNodePhase::Together => it.silent_ms >= REPORT_LIFETIME_MS,
         phase => matches!(phase, TwoNodePhase::Fencing | TwoNodePhase::Deciding),

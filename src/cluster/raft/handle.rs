@@ -527,6 +527,7 @@ impl Raft {
 
     /// Stops Raft and closes its files. Does not transfer leadership; see [`Self::step_down`].
     pub async fn shutdown(&self) {
+        self.end_succession();
         self.inner.stop.send_replace(true);
         self.inner.store.health().stop_retries();
         if let Err(e) = self.inner.core().shutdown().await {

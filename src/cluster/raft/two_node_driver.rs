@@ -22,6 +22,7 @@ use crate::clock::{self, Mono};
 use crate::terms::NodeId;
 
 mod polling;
+mod succession;
 
 use polling::PeerWatch;
 pub(crate) use polling::{PeerVerdict, STALLED_DISK_MS};
@@ -100,6 +101,7 @@ struct TwoNodeState {
     /// The number of the latest request that was answered. Responses to earlier ones are outdated.
     answered: u64,
     watch: PeerWatch,
+    succession: Option<succession::SuccessionFile>,
 }
 
 impl TwoNode {
@@ -134,6 +136,7 @@ impl TwoNode {
             sent: 0,
             answered: 0,
             watch: PeerWatch::default(),
+            succession: None,
         };
         let two_node = Self {
             protocol: Mutex::new(protocol),
@@ -179,6 +182,7 @@ impl TwoNode {
         let now = protocol.machine.phase();
         if now != before {
             tracing::info!("the two-node phase changed from {before:?} to {now:?}");
+            protocol.update_succession();
         }
         if now == Phase::Together && before != Phase::Fencing {
             self.last_response
@@ -493,6 +497,7 @@ impl Inner {
         self.update_voting_status();
         let mut protocol = self.two_node.lock_state();
         if protocol.peer == Some(from) {
+            protocol.record_sign_of_life(Mono::now());
             if protocol.machine.withholds(hello) {
                 // The silence of the previous incarnation is no reason to fence this one.
                 self.two_node
@@ -526,7 +531,7 @@ impl Inner {
             (self.own_hello(&protocol), protocol.sent)
         };
         let message = Message::Hello(request);
-        let Ok(Reply::Hello(hello)) = send_request(
+        let Ok(reply) = send_request(
             self.ungated_transport.as_ref(),
             self.log.encoding(),
             peer,
@@ -535,6 +540,10 @@ impl Inner {
         )
         .await
         else {
+            return false;
+        };
+        let Reply::Hello(hello) = reply else {
+            self.two_node.lock_state().record_sign_of_life(Mono::now());
             return false;
         };
         self.update_voting_status();

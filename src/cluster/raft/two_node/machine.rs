@@ -26,6 +26,8 @@
 //!   been fenced, and the peer may have continued alone. A stored proof that the peer was down is
 //!   void after a crash: an operator may since have confirmed that this node is off, allowing the
 //!   peer to continue alone.
+//! - *A daemon that follows a crashed one in the same boot* inherits its right to fence, because the
+//!   node has not been off. It goes from `Waiting` to `Fencing` if the peer stays silent.
 //! - *Only a node with the latest membership entry may fence.* A returning peer still has its old
 //!   log, in which it is a voter too. Until that peer receives the latest membership entry, it
 //!   lacks the writes that were acknowledged in its absence.
@@ -33,7 +35,8 @@
 //!   it.
 
 use super::types::{
-    Effect, Event, Hello, LogPosition, PeerDownProof, Phase, ReportedState, VotingStatus,
+    Effect, Event, FencingRight, Hello, LogPosition, PeerDownProof, Phase, ReportedState,
+    VotingStatus,
 };
 use crate::seeded::{Bug, seeded};
 
@@ -55,6 +58,8 @@ pub struct Machine {
     /// Whether the peer has responded since the pending fencing request was made, and has not timed
     /// out again.
     peer_responding: bool,
+    /// Whether this node may fence although it is still waiting.
+    has_inherited: bool,
 }
 
 impl Machine {
@@ -70,6 +75,7 @@ impl Machine {
             target: (None, 0),
             fencing_failed: false,
             peer_responding: false,
+            has_inherited: false,
         }
     }
 
@@ -99,7 +105,32 @@ impl Machine {
             }
         }
         self.peer_responding &= self.phase == Phase::Fencing;
+        self.has_inherited &= self.phase == Phase::Waiting;
         Ok(())
+    }
+
+    /// Returns what the next daemon inherits if this one crashes now.
+    pub(crate) fn fencing_right(&self) -> Option<FencingRight> {
+        let may_fence = matches!(
+            self.phase,
+            Phase::Together | Phase::Fencing | Phase::Deciding
+        );
+        (may_fence || self.has_inherited).then_some(FencingRight {
+            membership_position: self.membership_position,
+            peer: self.peer,
+        })
+    }
+
+    /// Accepts the previous daemon's right, unless the log or a message of the peer may have outdated
+    /// it. Returns whether it was accepted.
+    pub(crate) fn inherit(&mut self, right: FencingRight) -> bool {
+        self.has_inherited = self.phase == Phase::Waiting
+            && self.peer.is_none()
+            && self.membership_position == right.membership_position;
+        if self.has_inherited {
+            self.peer = right.peer;
+        }
+        self.has_inherited
     }
 
     /// Returns the current phase.
@@ -183,6 +214,11 @@ impl Machine {
     /// request shows only that the peer is alive.
     fn on_peer_message(&mut self, hello: Hello, is_response: bool, effects: &mut Vec<Effect>) {
         self.fencing_failed = false;
+        self.has_inherited &= hello.membership_position <= self.membership_position
+            && !matches!(
+                hello.state,
+                ReportedState::Sole | ReportedState::Deciding | ReportedState::Other
+            );
         let is_new_incarnation = self.peer.replace(hello.life) != Some(hello.life);
         let is_confirmation = is_response && hello.state != ReportedState::Leaving;
         self.is_peer_current = is_confirmation || (self.is_peer_current && !is_new_incarnation);
@@ -288,7 +324,8 @@ impl Machine {
 
     fn on_peer_unresponsive(&mut self, effects: &mut Vec<Effect>) {
         self.peer_responding = false;
-        if self.phase != Phase::Together || self.voting_status != VotingStatus::Both {
+        let may_fence = self.phase == Phase::Together || self.has_inherited;
+        if !may_fence || self.voting_status != VotingStatus::Both {
             return;
         }
         let number = self.target.1 + 1;
@@ -402,6 +439,29 @@ mod tests {
             machine.step(event, &mut Vec::new()).unwrap();
         }
         machine.phase()
+    }
+
+    #[test]
+    fn inherited_right_is_void_if_the_peer_may_have_continued_alone() {
+        let phase = |index, request: Option<ReportedState>| {
+            let (mut machine, mut effects) = (Machine::new(9), Vec::new());
+            let seated = Event::Seated(VotingStatus::Both, LogPosition::default());
+            machine.step(seated, &mut effects).unwrap();
+            machine.inherit(FencingRight {
+                membership_position: LogPosition { term: 0, index },
+                peer: Some(1),
+            });
+            let request = request.map(|it| Event::Asked(hello(1, it)));
+            for event in request.into_iter().chain([Event::Silent]) {
+                machine.step(event, &mut effects).unwrap();
+            }
+            machine.phase()
+        };
+        assert_eq!(phase(0, None), Phase::Fencing);
+        assert_eq!(phase(0, Some(ReportedState::Both)), Phase::Fencing);
+        assert_eq!(phase(1, None), Phase::Waiting);
+        assert_eq!(phase(0, Some(ReportedState::Sole)), Phase::Waiting);
+        assert_eq!(phase(0, Some(ReportedState::Deciding)), Phase::Waiting);
     }
 
     #[test]

@@ -18,6 +18,7 @@ pub use machine::{Machine, next_term};
 pub(crate) use preconditions::check_preconditions;
 #[doc(hidden)]
 pub use preconditions::{fencing_disabled_message, is_first_fencing_option_on};
+pub(crate) use types::FencingRight;
 pub use types::{
     Effect, Event, Hello, LogPosition, PeerDownProof, ReportedState, TwoNodeRecord, VotingStatus,
 };

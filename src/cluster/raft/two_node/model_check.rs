@@ -23,6 +23,8 @@ use super::{Hello, Machine, next_term};
 pub(super) struct Bound {
     /// Node crashes or power losses.
     pub(super) crashes: u8,
+    /// Crashes of only the daemon, which is restarted. Its resources keep running.
+    pub(super) restarts: u8,
     /// One-way link failures (two for a full partition).
     pub(super) link_failures: u8,
     /// Client writes.
@@ -50,6 +52,7 @@ impl Bound {
     /// No faults.
     pub(super) const NONE: Self = Self {
         crashes: 0,
+        restarts: 0,
         link_failures: 0,
         writes: 0,
         elections: 1,
@@ -165,6 +168,7 @@ enum Step {
     /// The sole voter makes its peer a voter again.
     PromotePeer(usize),
     Crash(usize),
+    Restart(usize),
     Boot(usize),
     CutLink(usize),
     Heal(usize),
@@ -220,6 +224,16 @@ pub(super) fn explore(bound: Bound) -> Report {
 impl Node {
     fn phase(&self) -> Option<Phase> {
         self.machine.as_ref().map(Machine::phase)
+    }
+
+    /// Whether the peer's silence would begin a fencing attempt.
+    fn may_fence(&self) -> bool {
+        matches!(self.phase(), Some(Phase::Together | Phase::Waiting))
+            && self
+                .machine
+                .as_ref()
+                .and_then(Machine::fencing_right)
+                .is_some()
     }
 
     fn up(&self) -> bool {
@@ -417,7 +431,7 @@ impl World {
             push_if(self.responses[x].is_some(), Step::DeliverResponse(x));
             let reached = self.is_connected() && peer.up() && peer.is_raft_enabled();
             push_if(
-                node.phase() == Some(Phase::Together)
+                node.may_fence()
                     && budget.fencing_attempts > 0
                     && (!reached || budget.false_alarms > 0),
                 Step::PeerTimeout(x),
@@ -462,6 +476,7 @@ impl World {
             push_if(reachable && self.replicates(x), Step::Replicate(x));
             push_if(reachable && node.alone(), Step::PromotePeer(x));
             push_if(node.up() && budget.crashes > 0, Step::Crash(x));
+            push_if(node.up() && budget.restarts > 0, Step::Restart(x));
             push_if(!node.up(), Step::Boot(x));
             push_if(!self.cut[x] && budget.link_failures > 0, Step::CutLink(x));
             push_if(self.cut[x], Step::Heal(x));
@@ -566,6 +581,18 @@ impl World {
             Step::Crash(x) => {
                 self.budget.crashes -= 1;
                 self.crash(x);
+            }
+            Step::Restart(x) => {
+                self.budget.restarts -= 1;
+                let Node { machine, runs, .. } = self.nodes[x].clone();
+                self.crash(x);
+                self.take(Step::Boot(x));
+                self.nodes[x].runs = runs;
+                if let Some(right) = machine.and_then(|it| it.fencing_right())
+                    && let Some(successor) = &mut self.nodes[x].machine
+                {
+                    successor.inherit(right);
+                }
             }
             Step::Boot(x) => {
                 let node = &mut self.nodes[x];
@@ -714,8 +741,7 @@ impl World {
     fn liveness_violation(&self) -> Option<String> {
         for x in 0..2 {
             let node = &self.nodes[x];
-            let may_fence =
-                node.phase() == Some(Phase::Together) && self.fencing_attempts[x].is_empty();
+            let may_fence = node.may_fence() && self.fencing_attempts[x].is_empty();
             let sole = !node.up() && node.config().0 == Payload::Sole(x);
             if !may_fence && !sole {
                 continue;

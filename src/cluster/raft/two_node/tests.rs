@@ -24,6 +24,14 @@ const LINK_FAILURE: Bound = Bound {
     fencing_attempts: 2,
     ..Bound::NONE
 };
+/// A daemon restarts before, during or after the loss of a node.
+const RESTART: Bound = Bound {
+    crashes: 1,
+    restarts: 1,
+    elections: 2,
+    fencing_attempts: 1,
+    ..Bound::NONE
+};
 /// The result of a fencing attempt is unknown.
 const UNKNOWN_FENCING_RESULT: Bound = Bound {
     link_failures: 1,
@@ -40,6 +48,12 @@ const CRASH_DURING_REJOIN: Bound = Bound {
     fencing_attempts: 2,
     states: LARGEST,
     ..Bound::NONE
+};
+/// A daemon restarts while both nodes try to fence.
+const RESTART_IN_FENCE_RACE: Bound = Bound {
+    restarts: 1,
+    states: LARGEST,
+    ..LINK_FAILURE
 };
 /// An operator confirms that a node is off, and a node shuts down cleanly.
 const OPERATOR_ACTIONS: Bound = Bound {
@@ -118,6 +132,7 @@ fn assert_no_violation(bounds: &[Bound]) -> BTreeSet<Phase> {
 fn no_interleaving_violates_an_invariant() {
     let mut bounds = vec![
         CRASH,
+        RESTART,
         LINK_FAILURE,
         UNKNOWN_FENCING_RESULT,
         OPERATOR_ACTIONS,
@@ -136,6 +151,12 @@ fn no_interleaving_violates_an_invariant() {
     ] {
         assert!(phases.contains(&phase), "{phase:?} was not reached");
     }
+}
+
+#[test]
+#[ignore = "takes minutes: .ci/explore"]
+fn no_interleaving_of_a_restart_and_a_fence_race_violates_an_invariant() {
+    assert_no_violation(&[RESTART_IN_FENCE_RACE]);
 }
 
 #[test]

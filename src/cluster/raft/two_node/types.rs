@@ -80,6 +80,14 @@ impl Hello {
     }
 }
 
+/// What a daemon that may fence its peer leaves to the next daemon of the same boot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct FencingRight {
+    pub(super) membership_position: LogPosition,
+    /// The peer's incarnation.
+    pub(super) peer: Option<u64>,
+}
+
 /// Proof that the peer is dead or has shut down.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PeerDownProof {

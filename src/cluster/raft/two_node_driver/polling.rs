@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{Event, Inner, Mono, NodeId, Phase, RESPONSE_TIMEOUT, Raft};
+use super::{Event, Inner, Mono, NodeId, Phase, RESPONSE_TIMEOUT, Raft, TwoNodeState};
 
 /// Delay before retrying a failed fencing attempt.
 const FENCING_RETRY_DELAY_MS: u64 = 5_000;
@@ -30,6 +30,36 @@ pub(super) struct PeerWatch {
     /// Since the last response or [`PeerVerdict::AliveAt`].
     unheard: Silence,
     pub(super) blocks_recovery: bool,
+    /// Earlier times of contact are only the initial values of a restarted daemon.
+    resumed_at: Mono,
+}
+
+impl PeerWatch {
+    /// Continues the previous daemon's watch. The peer gets a whole timeout to respond to this one.
+    pub(super) fn resumed(heard_at: Mono, now: Mono) -> Self {
+        Self {
+            unheard: Silence {
+                began: heard_at,
+                counts_from: now,
+            },
+            resumed_at: now.plus(1),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn heard_at(&self) -> Mono {
+        self.unheard.began
+    }
+}
+
+impl TwoNodeState {
+    /// A restarted daemon fences no peer that shows any sign of life. That peer may be fencing the
+    /// previous daemon, and withholds its responses meanwhile.
+    pub(super) fn record_sign_of_life(&mut self, at: Mono) {
+        if self.machine.phase() == Phase::Waiting {
+            self.watch.unheard.record_contact(at);
+        }
+    }
 }
 
 /// The time since a contact.
@@ -62,9 +92,11 @@ impl Raft {
         Some((peer, responded_at, self.inner.peer_timeout_ms()))
     }
 
-    /// Reports what the peer's heartbeats show.
-    pub(crate) fn set_peer_verdict(&self, verdict: PeerVerdict) {
-        let watch = &mut self.inner.two_node.lock_state().watch;
+    /// Reports what the peer's heartbeats show, and when the last one arrived.
+    pub(crate) fn set_peer_verdict(&self, verdict: PeerVerdict, heard_at: Mono) {
+        let mut protocol = self.inner.two_node.lock_state();
+        protocol.record_sign_of_life(heard_at);
+        let watch = &mut protocol.watch;
         if let PeerVerdict::AliveAt(at) = verdict {
             watch.unheard.record_contact(at);
         }
@@ -120,7 +152,12 @@ impl Inner {
             self.acks.last_ack(peer),
             peer_leads.then(|| Mono(self.leader_contact_ms.load(Ordering::Relaxed))),
         ];
-        let last_contact = contacts.into_iter().flatten().max().unwrap_or_default();
+        let last_contact = contacts
+            .into_iter()
+            .flatten()
+            .filter(|at| *at >= watch.resumed_at)
+            .max()
+            .unwrap_or_default();
         let [has_answered, is_heard] = [&mut watch.unanswered, &mut watch.unheard].map(|silence| {
             silence.record_contact(last_contact);
             silence.excuse(now, stalled_ms);
@@ -129,6 +166,7 @@ impl Inner {
         if has_answered {
             protocol.peer_was_leader = peer_leads;
         }
+        self.renew_succession(&mut protocol);
         if is_heard && !protocol.watch.blocks_recovery {
             if protocol.machine.phase() == Phase::Together {
                 protocol.failed = None;

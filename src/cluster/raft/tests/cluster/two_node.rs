@@ -158,6 +158,35 @@ async fn survives_the_loss_of_either_node_only_after_fencing() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarted_daemon_fences_its_lost_peer_in_its_own_turn() {
+    let cluster = two_node_cluster().await;
+    let lost = cluster.wait_leader().await;
+    let (id, file) = (other(lost), tempfile::NamedTempFile::new().unwrap());
+    let record = || std::fs::read(file.path()).unwrap();
+    cluster.node(id).open_succession(file.path(), 7).unwrap();
+    cluster.kill(lost).await;
+    wait_for_fencing_request(&cluster.node(id)).await;
+    let at_crash = record();
+    cluster.kill(id).await;
+    assert!(record().is_empty(), "a shutdown passes nothing on");
+    std::fs::write(file.path(), at_crash).unwrap();
+
+    let survivor = cluster.start(id).await;
+    cluster
+        .wait_until("it waits", || phase(&survivor) == Some(Phase::Waiting))
+        .await;
+    survivor.open_succession(file.path(), 7).unwrap();
+    wait_for_fencing_request(&survivor).await;
+    assert!(
+        survivor.peer_overdue_ms() >= 5_000,
+        "turns count from the loss"
+    );
+    assert!(!record().is_empty());
+    survivor.leave().await;
+    assert!(record().is_empty(), "the peer may now continue alone");
+}
+
 impl Raft {
     fn term_seen(&self) -> u64 {
         self.highest_term()
