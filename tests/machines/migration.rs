@@ -13,6 +13,8 @@ pub(crate) const TESTS: &[Test] = &[(
 )];
 
 const PAGE: &str = include_str!("../../docs/pacemaker.md");
+/// Succeeds once the database's recurring monitor has reported it as running.
+const MONITORED: &str = "cibadmin -Q | grep 'id=.db_monitor_20000' | grep -q 'rc-code=.0'";
 
 /// The only release that was installed without a package.
 const FIRST_RELEASE: &str = "d1bc13c";
@@ -157,7 +159,10 @@ pub(crate) fn pacemaker_and_back() {
     untouched("Systole");
     on(HOSTS[0], "may take care of it");
     lab.until(HOSTS[0], settled);
-    std::thread::sleep(std::time::Duration::from_secs(20));
+    lab.until(
+        HOSTS[0],
+        &format!("systole crm_resource --wait && systole {MONITORED}"),
+    );
     untouched("handing control to Systole");
 
     on(HOSTS[0], "## Back");
@@ -171,7 +176,7 @@ pub(crate) fn pacemaker_and_back() {
     );
     on(HOSTS[0], "takes over:");
     lab.until(HOSTS[0], runs);
-    std::thread::sleep(std::time::Duration::from_secs(60));
+    lab.until(HOSTS[0], &format!("crm_resource --wait && {MONITORED}"));
     untouched("Pacemaker");
     let failed = lab.run(HOSTS[0], "crm_mon -1 --inactive");
     assert!(!failed.contains("Failed"), "{failed}");
