@@ -461,9 +461,11 @@ impl Machine {
                 self.accepted_keys.retain(|key| *key != op.command.key);
                 let not_done = rejection_report(&op.command, CommandRejection::NotRecorded);
                 effects.push(Effect::Refused(
-                    op.command.op,
+                    op.command.op.clone(),
                     CommandRejection::NotRecorded,
                 ));
+                // A coordinator may have recorded the operation, and queried it while it was queued.
+                effects.push(withdrawal_report(op.command.op, op.command.key));
                 effects.push(not_done);
             }
         }

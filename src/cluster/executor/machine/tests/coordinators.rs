@@ -189,6 +189,19 @@ fn reports_outcome_of_queried_command() {
 }
 
 #[test]
+fn queried_command_is_withdrawn_if_its_pending_entry_is_rejected() {
+    let mut harness = Harness::new();
+    let start = harness.command_with_pending_entry(1, "a_start_0");
+    harness.step_at(0, start);
+    assert_eq!(harness.step_at(1, outcome_query(1, "a_start_0", 1)), "");
+    let output = harness.step_at(2, Event::PendingLost(1));
+    assert!(
+        output.contains("withdrawn a_start_0 1; not done 1"),
+        "{output}"
+    );
+}
+
+#[test]
 fn old_result_does_not_overwrite_newer_pending_entry() {
     let mut harness = Harness::new();
     let agent = "ocf:heartbeat:Dummy".parse().expect("an agent");
