@@ -241,6 +241,17 @@ def successor_in_maintenance(at):
     c.judge(45)
 
 
+@family("KILL:1 KILL:2 KILL:1:2 USR2:1")
+def patient_successor(signal, *hosts):
+    """Daemons restart during a short interruption, which is no reason to fence."""
+    c = serving("power", roles=TWO)
+    c.begin(keep=["svc"])
+    for at in hosts:
+        c.signal(at, signal)
+    c.interrupt(2, 2)
+    c.judge(30)
+
+
 @family("1 2")
 def late_successor(at):
     """A daemon returns while a slow device is fencing it. It must not fence its peer in return."""
