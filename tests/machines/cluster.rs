@@ -6,9 +6,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::lab::{LONG, Lab};
+use super::repository;
 
 /// The getting-started guide.
-const PAGE: &str = include_str!("../../docs/first-cluster.md");
+pub(crate) const PAGE: &str = include_str!("../../docs/first-cluster.md");
 
 pub(crate) const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
 /// The virtual IP used in the guide.
@@ -34,11 +35,12 @@ impl Deref for Cluster {
 impl Cluster {
     pub(crate) fn found() -> Self {
         let cluster = Self {
-            lab: Lab::start("test", ""),
+            lab: Lab::start("test", repository::TOOLS),
             package: package(),
         };
+        repository::install_on_all(&cluster, &cluster.package);
         for host in HOSTS {
-            cluster.install(host);
+            cluster.copy(host, &cluster.package, "/root");
             let running = cluster.tried(host, "systemctl is-active systole").0;
             assert!(
                 !running,
@@ -52,7 +54,7 @@ impl Cluster {
         cluster
     }
 
-    /// Installs the package as described in the guide.
+    /// Installs the package from its file, as described in the guide.
     pub(crate) fn install(&self, host: &str) {
         self.copy(host, &self.package, "/root");
         install(self, host, &block(PAGE, "On every machine"));

@@ -142,8 +142,16 @@ impl Lab {
     }
 
     /// Starts the power switch, through which the machines can fence each other.
-    pub(crate) fn power_switch(&self) -> PowerSwitch {
-        PowerSwitch(self.command(&["switch"]).spawn().expect("vmlab starts"))
+    pub(crate) fn power_switch(&self) -> Server {
+        Server(self.command(&["switch"]).spawn().expect("vmlab starts"))
+    }
+
+    /// Serves a directory to the machines, over HTTP on port 8000.
+    pub(crate) fn serve(&self, dir: &Path) -> Server {
+        let words = ["client", "python3", "-m", "http.server", "-b", "192.0.2.1"];
+        let mut command = self.command(&words);
+        command.current_dir(dir).stdout(Stdio::null());
+        Server(command.spawn().expect("vmlab starts"))
     }
 
     /// Returns the console tail of `host` and then of the other machines, where the cause is often
@@ -167,9 +175,9 @@ impl Drop for Lab {
     }
 }
 
-pub(crate) struct PowerSwitch(Child);
+pub(crate) struct Server(Child);
 
-impl Drop for PowerSwitch {
+impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();

@@ -34,6 +34,7 @@ mod migration;
 mod pair;
 #[path = "../suite/released.rs"]
 mod released;
+mod repository;
 mod short;
 mod stacks;
 
