@@ -79,7 +79,9 @@ def enter(packages, names=("systole", "systole-pacemaker-tools")):
         printf 'mc_setbmc 0x20\\nmc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02\\nmc_enable 0x20\\n' >/mnt/bmc""")
     for n in (1, 2, 3):
         (SHARED / f"bmc{n}").write_text(BMC.format(n=n))
-        sh(f"ip address add 203.0.113.1{n} dev lo; setsid -f ipmi_sim -n -c /mnt/bmc{n} -f /mnt/bmc -s /mnt")
+        # One after another, because they create the same state directory.
+        sh(f"""ip address add 203.0.113.1{n} dev lo; setsid -f ipmi_sim -n -c /mnt/bmc{n} -f /mnt/bmc -s /mnt
+            until ss -Hnul src 203.0.113.1{n}:623 | grep -q .; do sleep 0.05; done""")
 
 
 class Host:
