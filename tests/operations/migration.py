@@ -222,9 +222,29 @@ def lost_node():
     undisturbed(MIGRATE, "ssh host3 '! systemctl is-active pacemaker corosync'", "systole crm_attribute -Gqn maintenance-mode | grep -x true")
 
 
+def failed_start():
+    """A start fails just as maintenance mode begins. Either cluster manager must soon be allowed to recover it."""
+    (SHARED / "late").write_text("""[ -e /mnt/via ] || exit 0; touch /mnt/begun
+        until $(cat /mnt/via) crm_attribute -Gqn maintenance-mode | grep true; do sleep 0.2; done; rm /mnt/via; exit 1""")
+    unit = "printf '[Service]\\nExecStartPre=sh /mnt/late\\nExecStart=sleep infinity\\n' >/etc/systemd/system/late.service"
+    text = "group all vip app\nprimitive late systemd:late meta target-role=Stopped op start timeout=200s\n"
+    first, _ = pacemaker(2, "two_node: 1", text, preparation=unit)
+    need("the service", holder)
+    for via, command in ("", MIGRATE), ("systole", f"{MIGRATE} --undo"):
+        role = f"{via} crm_resource -r late --meta -p target-role -v"
+        first.run(f"{role} Stopped && {via} crm_resource -C -r late && {via} crm_resource --wait; echo {via} >/mnt/via")
+        start = f"{role} Started; until rm /mnt/begun 2>&-; do sleep 0.2; done"
+        run = f"timeout 150 {command} >/run/out 2>&1"
+        # On the way there, a start that is already pending would be refused.
+        late = f"{run} & until grep -qs ^Start /run/out; do sleep 0.1; done; pkill -STOP -P $!; {start}; pkill -CONT -P $!; wait"
+        undisturbed((f"{start}; {run}" if via else late) + "; cat /run/out; grep -q 'still manages' /run/out")
+        need("the recovery", lambda: any(it.succeeds("systemctl is-active late") for it in hosts.values()))
+        undisturbed(f"{via} crm_resource --wait", command)
+
+
 def main():
     enter(Path(sys.argv[1]).resolve(), ["systole"])
-    for case in [it for it in (database, rules, witness, shared_disk, by_hand, packages, lost_node) if it.__name__ in sys.argv[2:] or not sys.argv[2:]]:
+    for case in [it for it in (database, rules, witness, shared_disk, by_hand, packages, lost_node, failed_start) if it.__name__ in sys.argv[2:] or not sys.argv[2:]]:
         print(case.__name__)
         try:
             case()

@@ -90,6 +90,7 @@ pub(super) fn before_migration(rsh: &str, force: bool) -> Result<Journal, Failur
         snapshot: String::new(),
         has_late_changes: false,
         has_taken_over: false,
+        reverses_takeover: false,
         absent: Vec::new(),
     };
 
@@ -121,6 +122,7 @@ pub(super) fn before_undo(rsh: &str, journal: Journal) -> Result<Journal, Failur
         journal.remaining.is_empty() || journal.has_taken_over,
     );
     let mut journal = journal.reversed();
+    journal.reverses_takeover = was_complete;
     let mut results = Vec::from_iter(
         journal
             .hosts(Stack::Systole)

@@ -38,6 +38,23 @@ impl Stack {
         }
     }
 
+    /// Returns a script that waits up to ten minutes until it has nothing left to do.
+    pub(super) fn wait_script(self) -> String {
+        match self {
+            // Its tool also waits for actions that maintenance mode forbids, such as the stop of a
+            // failed resource. The transition graph does not have those.
+            Self::Pacemaker => r#"end=$(($(date +%s) + 600))
+until pending=$(/usr/sbin/crm_resource --wait --timeout=5s 2>&1); do
+[ $? = 124 ] && [ $(date +%s) -lt $end ] || { echo "$pending" >&2; exit 1; }
+graph=$(mktemp); /usr/sbin/crm_simulate --live-check --run --save-graph $graph >/dev/null
+actions=$(grep -cE '<(rsc_op|crm_event) ' $graph || :); rm $graph
+[ $actions != 0 ] || break
+done"#
+                .to_owned(),
+            Self::Systole => self.tool("crm_resource --wait --timeout=600s"),
+        }
+    }
+
     pub(super) fn unit(self) -> &'static str {
         match self {
             Self::Pacemaker => "pacemaker",

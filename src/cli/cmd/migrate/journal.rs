@@ -85,6 +85,9 @@ pub(super) struct Journal {
     /// Whether the target manages the resources already, and the steps remain only for absent hosts.
     #[serde(default)]
     pub(super) has_taken_over: bool,
+    /// Whether this is the way back from a Systole that had been managing the resources.
+    #[serde(default)]
+    pub(super) reverses_takeover: bool,
     /// The hosts that this run leaves out.
     #[serde(skip)]
     pub(super) absent: Vec<String>,

@@ -12,8 +12,6 @@ use crate::failure::Failure;
 use crate::terms::CrmExit;
 use crate::xml::{self, Element};
 
-const WAIT: &str = "crm_resource --wait --timeout=600s";
-
 /// Runs one step.
 pub(super) fn run(
     step: Step,
@@ -94,14 +92,14 @@ pub(super) fn hand_back(failed: Step, hosts: &Hosts, journal: &Journal) -> bool 
         .other()
         .tool("crm_attribute --name maintenance-mode --update false");
     // Systole may have given up its watchdog, or never have passed its own checks.
-    let is_ready = || {
-        journal.target == Stack::Systole
-            || journal.sbd.is_empty()
-                && hosts
-                    .cib(Stack::Systole)
-                    .and_then(|it| no_disruption(hosts, Stack::Systole, &it))
-                    .is_ok()
+    let is_verified = || {
+        journal.reverses_takeover
+            || hosts
+                .cib(Stack::Systole)
+                .and_then(|it| no_disruption(hosts, Stack::Systole, &it))
+                .is_ok()
     };
+    let is_ready = || journal.target == Stack::Systole || journal.sbd.is_empty() && is_verified();
     match failed {
         _ if journal.stays_in_maintenance => false,
         Step::Start => journal.target == Stack::Systole,
@@ -159,7 +157,7 @@ fn set_maintenance(hosts: &Hosts, stack: Stack, is_on: bool) -> Result<(), Failu
             "a rule or a second property set overrides maintenance-mode",
         ));
     }
-    hosts.here(&stack.tool(WAIT)).map(drop)
+    hosts.here(&stack.wait_script()).map(drop)
 }
 
 /// Returns the CIB, unless an operation that began before maintenance mode is still running.
@@ -235,13 +233,13 @@ fn hand_over_watchdog(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
         hosts.run(node, &format!("{script}systemctl restart systole"))?;
         retry(|| hosts.run(node, "systole corosync-quorumtool"))?;
         retry(|| all_online(&hosts.cib(Stack::Systole)?, journal))?;
-        retry(|| hosts.here(&Stack::Systole.tool(WAIT)))?;
+        retry(|| hosts.here(&Stack::Systole.wait_script()))?;
     }
     if journal.target == Stack::Systole {
         // A restart deletes the node's transient attributes.
         let source = Cib::new(hosts::parse(&journal.snapshot)?);
         hosts.here(
-            &(state::status_commands(&source, Stack::Systole) + &Stack::Systole.tool(WAIT)),
+            &(state::status_commands(&source, Stack::Systole) + &Stack::Systole.wait_script()),
         )?;
     }
     Ok(())
@@ -308,13 +306,13 @@ fn transfer(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
         .is_some_and(Element::has_children)
     {
         // The earlier probes may have had other parameters. A refresh also deletes the fail counts.
-        hosts.here(
-            &[WAIT, "crm_resource --refresh"]
-                .map(|it| target.tool(it))
-                .join("\n"),
-        )?;
+        let refresh = target.tool("crm_resource --refresh");
+        hosts.here(&format!("{}\n{refresh}", target.wait_script()))?;
     }
-    hosts.here(&format!("{wait}\n{status}{wait}", wait = target.tool(WAIT)))?;
+    hosts.here(&format!(
+        "{wait}\n{status}{wait}",
+        wait = target.wait_script()
+    ))?;
     retry(|| idle_cib(hosts, target))?;
     set_loss_timeout(hosts, journal)?;
     if target == Stack::Systole && journal.cluster.is_two_node {
