@@ -19,10 +19,13 @@ pub(crate) fn database(cluster: &Cluster) {
     if cluster.tried(HOSTS[0], "crm configure show pg").0 {
         return;
     }
-    cluster.run(
-        HOSTS[0],
-        &format!("crm configure primitive db systemd:postgresql@15-main op start timeout=300s op stop timeout={}s op monitor interval=20s timeout=100s; crm configure group pg vip db", STOP_TIMEOUT.as_secs()),
+    // In one change, or the database would first start on a machine without the address.
+    let text = format!(
+        "primitive db systemd:postgresql@15-main op start timeout=300s op stop timeout={}s op monitor interval=20s timeout=100s\ngroup pg vip db",
+        STOP_TIMEOUT.as_secs()
     );
+    let load = format!("echo '{text}' > /root/db.crm; crm configure load update /root/db.crm");
+    cluster.run(HOSTS[0], &load);
 }
 
 fn answers(cluster: &Cluster, host: &str) {
