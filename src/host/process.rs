@@ -215,6 +215,10 @@ pub(crate) async fn run_with_grace(
             () = err.fill(), if err.is_open() => {}
             () = input.feed(), if input.is_open() => {}
             () = &mut deadline => {
+                // If this process was stalled, the program may have ended long ago.
+                if timed_out.is_none() && let Ok(Some(status)) = child.try_wait() {
+                    break classify_exit(Ok(status));
+                }
                 let Some((grace, pid)) = grace.take().zip(pid) else {
                     break kill_and_reap(&program, child, pid, spec.kill, ProcessExit::TimedOut).await;
                 };

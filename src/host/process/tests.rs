@@ -54,6 +54,26 @@ async fn a_hanging_program_is_killed_with_its_group() {
 }
 
 #[tokio::test]
+async fn a_stall_of_the_caller_is_no_timeout_of_the_program() {
+    let limit = Duration::from_millis(10);
+    // The exit and the deadline are then seen together, in random order.
+    for _ in 0..20 {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let spec = ProcessSpec::new("/bin/sh").arg("-c").arg("echo $$ > $0");
+        let pid = || std::fs::read_to_string(&file).ok()?.trim().parse().ok();
+        let stall = async {
+            while !pid().is_some_and(gone) {
+                std::thread::sleep(limit);
+            }
+            std::thread::sleep(2 * limit);
+            pending().await
+        };
+        let output = run(spec.arg(file.path()).timeout(limit), stall).await;
+        assert_eq!(output.how, ProcessExit::Exited(0));
+    }
+}
+
+#[tokio::test]
 async fn stop_kills_program() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let program = script(dir.path(), "#!/bin/sh\nsleep 100\n");
