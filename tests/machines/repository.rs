@@ -43,4 +43,9 @@ pub(crate) fn install_on_all(lab: &Lab, package: &Path) {
     std::fs::write(index, text.replace("Origin: Systole", "Origin: Other")).unwrap();
     let (accepted, output) = lab.tried(HOSTS[0], "rm /var/lib/apt/lists/*InRelease; apt update");
     assert!(!accepted && output.contains("BADSIG"), "{output}");
+
+    // The server ends here, and apt would prefer it to a file of the same version.
+    for host in HOSTS {
+        lab.run(host, "rm /etc/apt/sources.list.d/systole.list");
+    }
 }
