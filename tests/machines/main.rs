@@ -93,9 +93,11 @@ fn main() -> ExitCode {
             fixtures::skip(&format!("{name} needs a release package: {WITH_RELEASE}"));
         }
         Trial::test(name, move || {
-            let mut cluster = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner);
-            let cluster = cluster.get_or_insert_with(Cluster::found);
-            test(cluster);
+            let mut shared = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner);
+            // A failure drops the cluster, so that the next test gets a new one.
+            let cluster = shared.take().unwrap_or_else(Cluster::found);
+            test(&cluster);
+            *shared = Some(cluster);
             Ok(())
         })
         .with_ignored_flag(is_ignored)
