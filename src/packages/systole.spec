@@ -9,7 +9,6 @@ Group: System Environment/Daemons
 # Red Hat and SUSE name these packages differently.
 Requires: util-linux, /usr/bin/pgrep, /usr/sbin/ip
 Requires(post): /usr/sbin/useradd, coreutils
-AutoProv: no
 %global __requires_exclude_from ^/usr/share/doc/
 
 # The binary is already built and stripped.
