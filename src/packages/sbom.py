@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints a CycloneDX bill of materials of the static binary.
 
-    cargo metadata --locked --format-version 1 --filter-platform TARGET | src/packages/sbom.py GLIBC_VERSION
+    cargo metadata --locked --format-version 1 --filter-platform TARGET | src/packages/sbom.py GLIBC_VERSION RUST_VERSION
 """
 
 import json
@@ -28,7 +28,12 @@ def main() -> None:
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
         "metadata": {"component": {"type": "application", "name": root["name"], "version": root["version"]}},
-        "components": [*crates, library("deb/debian", "glibc", sys.argv[1], "LGPL-2.1-or-later")],
+        "components": [
+            *crates,
+            library("deb/debian", "glibc", sys.argv[1], "LGPL-2.1-or-later"),
+            # The standard library. Its version also determines those of the crates inside it.
+            library("github/rust-lang", "rust", sys.argv[2], "MIT OR Apache-2.0"),
+        ],
     }
     print(json.dumps(document, indent=2))
 
