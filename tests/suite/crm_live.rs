@@ -321,6 +321,19 @@ fn memory_kib(pid: rustix::process::Pid, what: &str) -> u64 {
     number.expect("a size in kB").parse().expect("a number")
 }
 
+/// On a slow host, the daemon starts further guards before the first one responds.
+#[test]
+fn surplus_guard_exits_and_the_active_one_stays() {
+    let node = Node::start();
+    let before = one_node::guards_of(&node.home());
+    let mut surplus = std::process::Command::new("timeout");
+    surplus.args(["30", env!("CARGO_BIN_EXE_systole"), "guard", "--dir"]);
+    let status = surplus.arg(node.home()).status().expect("it starts");
+    assert!(status.success(), "it waited for the next restart: {status}");
+    let after = one_node::guards_of(&node.home());
+    assert!(before.iter().any(|it| after.contains(it)));
+}
+
 #[test]
 fn guard_with_watchdog_locks_its_code_in_memory_and_little_else() {
     if !rustix::process::geteuid().is_root() {

@@ -244,8 +244,9 @@ impl GuardClient {
 
     /// Notifies the guard that all resources have stopped and it is no longer needed.
     pub fn release(&mut self) {
-        if self.connect() {
-            let _ = self.send_message(&GuardMessage::Bye);
+        if !(self.connect() && self.send_message(&GuardMessage::Bye).is_ok()) {
+            // A slow guard must exit too, or the next daemon would keep it and its settings.
+            super::probe::send_request(&self.socket, "", &GuardMessage::Bye);
         }
         self.signed_off = true;
     }
@@ -373,6 +374,19 @@ mod tests {
 
     use super::*;
     use crate::terms::AgentName;
+
+    #[test]
+    fn sign_off_reaches_a_guard_that_responds_late() {
+        let dir = tempfile::tempdir().unwrap();
+        let listener = UnixListener::bind(socket_path(dir.path())).unwrap();
+        GuardClient::for_process(0, dir.path()).release();
+        listener.set_nonblocking(true).unwrap();
+        let mut received = String::new();
+        while let Ok((mut stream, _)) = listener.accept() {
+            stream.read_to_string(&mut received).unwrap();
+        }
+        assert!(received.ends_with("\"Bye\"\n"), "{received}");
+    }
 
     #[test]
     fn address_starts_only_once_the_gate_is_up_to_date() {

@@ -6,16 +6,14 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
-use std::sync::Arc;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{FlockOperation, flock};
 
 use super::gate::{Gate, GateStatus};
 use super::journal::Journal;
 use super::watch::{GuardDecision, GuardState, StopTask};
 use super::watchdog::{Watchdog, WatchdogSettings, WatchdogStatus};
-use super::{GuardHint, GuardMessage, GuardQuery, StopCall, lock_path};
+use super::{GuardHint, GuardMessage, GuardQuery, StopCall, lock};
 use crate::clock::Mono;
 
 /// Maximum length of a message from the daemon, in bytes. It must fit a stop call with all its
@@ -37,10 +35,17 @@ pub fn run(
     watchdog: Option<&WatchdogSettings>,
     stop: impl Fn(&[StopCall]) -> bool,
 ) -> std::io::Result<()> {
-    serve(socket, watchdog, None, None, |job| {
-        let calls: Vec<StopCall> = job.tasks.into_iter().map(|task| task.call).collect();
-        stop(&calls)
-    })
+    serve(
+        lock::acquire(socket)?,
+        socket,
+        watchdog,
+        None,
+        None,
+        |job| {
+            let calls: Vec<StopCall> = job.tasks.into_iter().map(|task| task.call).collect();
+            stop(&calls)
+        },
+    )
 }
 
 /// The resources that the guard stops or demotes in one intervention.
@@ -54,17 +59,13 @@ pub(super) struct GuardJob {
 /// Like [`run`], but `stop` receives the order and deadlines of the stop plan, and the guard's
 /// state is persisted in the directory `journal`. The kernel enforces the short lease through `gate`.
 pub(super) fn serve(
+    lock: std::fs::File,
     socket: &Path,
     watchdog: Option<&WatchdogSettings>,
     journal: Option<&Path>,
     mut gate: Option<Gate>,
     stop: impl Fn(GuardJob) -> bool,
 ) -> std::io::Result<()> {
-    // The guard has the daemon's process name, so a SIGHUP sent to the daemon by name arrives here
-    // too.
-    signal_hook::flag::register(signal_hook::consts::SIGHUP, Arc::default())?;
-    let lock = std::fs::File::create(lock_path(socket))?;
-    flock(&lock, FlockOperation::LockExclusive)?;
     let _ = std::fs::remove_file(socket);
     let listener = UnixListener::bind(socket)?;
     listener.set_nonblocking(true)?;

@@ -29,6 +29,7 @@ mod client;
 mod event_loop;
 mod gate;
 mod journal;
+mod lock;
 mod probe;
 pub(super) mod process;
 mod sbd_poller;

@@ -2,7 +2,7 @@
 //! daemon keeps the node's lease. The next guard continues from the journal.
 
 use std::io::{ErrorKind, Read as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use rustix::process::{Pid, Signal, kill_process};
@@ -45,7 +45,10 @@ impl GuardProbe {
         self.ticks += 1;
         match self.request.as_ref() {
             None if self.ticks < REQUEST_INTERVAL_TICKS => return,
-            None => self.request = self.send_request(),
+            None => {
+                let socket = self.socket.as_ref();
+                self.request = socket.and_then(|it| send_request(it, "", &GuardMessage::Health));
+            }
             Some(request) => {
                 if is_unanswered(request) {
                     if self.ticks < TIMEOUT_TICKS {
@@ -61,13 +64,14 @@ impl GuardProbe {
         }
         self.ticks = 0;
     }
+}
 
-    fn send_request(&self) -> Option<Socket> {
-        let connection = connect_nonblocking(self.socket.as_ref()?).ok()?;
-        let line = serde_json::to_string(&GuardMessage::Health).ok()? + "\n";
-        connection.send(line.as_bytes()).ok()?;
-        Some(connection)
-    }
+/// Sends a request without blocking, and returns the connection for its response.
+pub(super) fn send_request(socket: &Path, prefix: &str, request: &GuardMessage) -> Option<Socket> {
+    let connection = connect_nonblocking(socket).ok()?;
+    let line = format!("{prefix}{}\n", serde_json::to_string(request).ok()?);
+    connection.send(line.as_bytes()).ok()?;
+    Some(connection)
 }
 
 /// A guard that is stopping resources, or is too old to know the request, closes the connection.

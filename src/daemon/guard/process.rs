@@ -71,7 +71,8 @@ pub(crate) async fn connect_or_spawn(
     }
 }
 
-/// Starts a guard. If another guard is still running, the new guard waits until it has exited.
+/// Starts a guard. If another guard is still running, the new guard waits until that one exits or
+/// responds.
 pub(crate) fn spawn(data: &Path, program: &Path) {
     let args = ["guard".as_ref(), "--dir".as_ref(), data.as_os_str()];
     if let Err(e) = process::detach(program, &args) {
@@ -112,7 +113,11 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
                  {e}; run `crm doctor`"
             );
         }
+        let Some(lock) = super::lock::acquire_if_needed(&socket)? else {
+            return Ok(());
+        };
         event_loop::serve(
+            lock,
             &socket,
             watchdog.as_ref(),
             journal.as_deref(),
