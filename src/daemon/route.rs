@@ -1,6 +1,7 @@
 //! The daemon's main loop. It feeds one event at a time to the node state machine (`node::Machine`)
 //! and performs the resulting effects in order before taking the next event.
 
+mod guard_upgrade;
 mod inherited;
 mod perform;
 
@@ -21,18 +22,18 @@ use super::result_writer;
 use super::shared::{RouterRequest, SharedState};
 use crate::alerts;
 use crate::attributes;
-use crate::cib::Cib;
 use crate::cib::config::options;
 use crate::clock::{self, Mono, wall_s};
 use crate::coordinator;
 use crate::executor;
 use crate::fencer;
 use crate::node::{self, Event, Member};
-use crate::policy;
 use crate::presence::{self, PeerState};
 use crate::raft::{Change, ChangeStream, Level, Raft, TwoNodeRequest};
 use crate::rpc::Peers;
-use crate::terms::{NodeId, NodeName, Term, Verb};
+use crate::terms::{NodeId, NodeName, Term};
+
+pub(super) use guard_upgrade::GuardUpgrade;
 
 /// The state of the main loop.
 pub(super) struct Router {
@@ -98,27 +99,6 @@ pub(super) struct Router {
     /// Metrics derived from the loop's events.
     pub(super) event_counter: EventCounter,
 }
-
-/// Tracks the replacement of a guard that still runs the binary from before an upgrade. The guard
-/// process is replaced once, after the executor has probed all guarded resources.
-#[derive(Debug, Default)]
-pub(super) struct GuardUpgrade {
-    /// Start of the current idle period. The node is idle while it is a member and runs no
-    /// operations other than recurring monitors.
-    idle_since: Option<Mono>,
-    is_done: bool,
-}
-
-/// Whether the policy engine would probe a resource on this node.
-fn awaits_probes(cib: &Cib, node: &NodeName) -> bool {
-    let graph = policy::schedule(cib.root(), &clock::input_at(wall_s())).graph;
-    let mut probes =
-        (graph.actions()).filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
-    probes.any(|probe| probe.node.as_ref().is_some_and(|it| it.name == *node))
-}
-
-/// How long a node must have been idle before its guard is replaced.
-const GUARD_UPGRADE_IDLE_MS: u64 = 2_000;
 
 /// How long a node that hears only from the leader remembers its contact with a former leader.
 const FORMER_LEADER_CONTACT_MS: u64 = 30_000;
@@ -410,29 +390,6 @@ impl Router {
         }
     }
 
-    fn upgrade_guard(&mut self, is_busy: bool) {
-        let (now, view) = (Mono::now(), self.presence.snapshot());
-        let incarnation = Some(view.incarnation).filter(|_| view.held);
-        let upgrade = &mut self.guard_upgrade;
-        if is_busy || !node::convert::has_joined(self.node.cib(), self.me, incarnation) {
-            upgrade.idle_since = None;
-        } else if now.since(*upgrade.idle_since.get_or_insert(now)) >= GUARD_UPGRADE_IDLE_MS {
-            let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
-            let is_outdated = guard_client().is_outdated();
-            // A guard without a journal is the only record of what runs here until the probes end,
-            // and they may be queued behind a slow action on another node.
-            upgrade.is_done = !(is_outdated && awaits_probes(self.node.cib(), &self.name));
-            upgrade.idle_since = None;
-            if is_outdated && upgrade.is_done {
-                let mut guard_client = guard_client();
-                tracing::info!("replacing the guard, which runs an earlier binary");
-                self.new_guard_at = now;
-                (self.new_guard)();
-                guard_client.request_exit();
-            }
-        }
-    }
-
     /// Tells the coordinator which nodes it can fence without losing quorum.
     fn announce_votes(&self) {
         let peers = self.presence.snapshot().peers.into_iter();
@@ -464,9 +421,7 @@ impl Router {
         }
         let executor = self.executor.status();
         let (active, busy) = (!executor.active.is_empty(), executor.busy);
-        if !self.guard_upgrade.is_done {
-            self.upgrade_guard(executor.running.iter().any(|op| op.interval_ms == 0));
-        }
+        self.upgrade_guard(executor.running.iter().any(|op| op.interval_ms == 0));
         if let Some(local) = self.executor.local_resources().take_change() {
             self.step(Event::LocalResources(local)).await;
         }

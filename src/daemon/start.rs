@@ -363,13 +363,13 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         shared: Arc::clone(&shared),
         guard_client: Arc::clone(&guard_client),
         write_member_list: super::notifications::corosync_conf_writer(&paths, &config),
+        guard_upgrade: GuardUpgrade::new(program.clone()),
         new_guard: {
             let data = paths.data.clone();
             Box::new(move || guard::process::spawn(&data, &program))
         },
         new_guard_at: Mono::now(),
         guard_probe,
-        guard_upgrade: GuardUpgrade::default(),
         renewals: Some(RenewalSender::new(&paths.data)),
         lease_file: guard_dir.as_deref().map(Journal::lease_file),
         fencing_history: Arc::default(),

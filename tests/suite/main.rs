@@ -23,6 +23,7 @@ mod fencing_live;
 mod first_use;
 mod force_quorum;
 mod foreign_input;
+mod guard_replacement;
 mod i18n;
 mod import;
 mod join_tokens;

@@ -11,7 +11,10 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{GuardHint, GuardMessage, GuardQuery, Lease, StopCall, WatchdogStatus, socket_path};
+use super::{
+    GuardHint, GuardMessage, GuardQuery, Lease, SettingsDigest, StopCall, WatchdogStatus,
+    socket_path,
+};
 use crate::clock::{Mono, boot_us};
 use crate::executor::Invocation;
 use crate::node::stop_plan::StopPlan;
@@ -188,14 +191,32 @@ impl GuardClient {
 
     /// Whether the guard runs a different binary from this daemon, as it does after an upgrade.
     pub(crate) fn is_outdated(&self) -> bool {
-        let binary = |pid: &str| {
-            let file = std::fs::metadata(format!("/proc/{pid}/exe")).ok()?;
-            Some((file.dev(), file.ino()))
-        };
-        let guard = self.guard_pid().and_then(|pid| binary(&pid.to_string()));
-        guard
-            .zip(binary("self"))
-            .is_some_and(|(guard, own)| guard != own)
+        self.runs_other_than(Path::new("/proc/self/exe"))
+    }
+
+    /// Whether the guard is known to run a different binary from `program`.
+    pub(crate) fn runs_other_than(&self, program: &Path) -> bool {
+        let id = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+        let guard = self.guard_pid().map(|pid| format!("/proc/{pid}/exe"));
+        (guard.and_then(|it| id(it.as_ref())).zip(id(program))).is_some_and(|(a, b)| a != b)
+    }
+
+    /// Like [`Self::connect`], but makes an idle guard exit if `is_current` rejects its settings.
+    pub(super) fn connect_if(&mut self, is_current: impl FnOnce(SettingsDigest) -> bool) -> bool {
+        // A guard with another binary is replaced later anyway.
+        if !self.connect() || self.is_outdated() {
+            return self.stream.is_some();
+        }
+        if let Ok(response) = self.exchange(b"?", &GuardQuery::IdleSettings) {
+            let settings = serde_json::from_str(&response).unwrap_or(None);
+            if settings.is_none_or(is_current) {
+                return true;
+            }
+            tracing::info!("replacing an idle guard, whose watchdog settings are outdated");
+            let _ = self.send_message(&GuardMessage::Bye);
+        }
+        self.stream = None;
+        false
     }
 
     /// Makes the guard exit so that a new one can take its place.

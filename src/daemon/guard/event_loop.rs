@@ -13,7 +13,7 @@ use super::gate::{Gate, GateStatus};
 use super::journal::Journal;
 use super::watch::{GuardDecision, GuardState, StopTask};
 use super::watchdog::{Watchdog, WatchdogSettings, WatchdogStatus};
-use super::{GuardHint, GuardMessage, GuardQuery, StopCall, lock};
+use super::{GuardHint, GuardMessage, GuardQuery, SettingsDigest, StopCall, lock};
 use crate::clock::Mono;
 
 /// Maximum length of a message from the daemon, in bytes. It must fit a stop call with all its
@@ -86,6 +86,7 @@ pub(super) fn serve(
     if watchdog.is_some() {
         lock_memory();
     }
+    let settings = SettingsDigest::of(watchdog);
     let mut watchdog = watchdog.map(|settings| Watchdog::arm(settings, Mono::now()));
     let mut daemons: Vec<DaemonConnection> = Vec::new();
     let stopped = loop {
@@ -127,6 +128,7 @@ pub(super) fn serve(
                     watchdog.as_mut(),
                     journal.as_mut(),
                     gate_status,
+                    &settings,
                 ) {
                     break true;
                 }
@@ -174,6 +176,7 @@ pub(super) fn serve(
             watchdog.as_mut(),
             journal.as_mut(),
             gate_status,
+            &settings,
         ) {
             match &mut watchdog {
                 Some(watchdog) if watchdog.is_nowayout() => watchdog.record_clean_shutdown(),
@@ -309,6 +312,7 @@ fn process_messages(
     mut watchdog: Option<&mut Watchdog>,
     mut journal: Option<&mut Journal>,
     gate_status: GateStatus,
+    settings: &SettingsDigest,
 ) -> bool {
     let mut signed_off = false;
     for daemon in daemons.iter_mut() {
@@ -326,12 +330,18 @@ fn process_messages(
                 state.handle_hint(hint);
                 continue;
             }
-            if let Ok(GuardQuery::RemovedAddresses) = serde_json::from_slice(message) {
-                let response = serde_json::to_string(&state.removed_addresses).unwrap_or_default();
-                daemon.open &= daemon
-                    .stream
-                    .write_all((response + "\n").as_bytes())
-                    .is_ok();
+            if let Ok(query) = serde_json::from_slice(message) {
+                let response = match query {
+                    GuardQuery::RemovedAddresses => serde_json::to_string(&state.removed_addresses),
+                    GuardQuery::IdleSettings => {
+                        let must_stay = |it: &Watchdog| it.is_nowayout() || it.is_self_fencing();
+                        let may_exit = state.is_unused(Mono::now())
+                            && !watchdog.as_deref().is_some_and(must_stay);
+                        serde_json::to_string(&may_exit.then_some(settings))
+                    }
+                };
+                let response = response.unwrap_or_default() + "\n";
+                daemon.open &= daemon.stream.write_all(response.as_bytes()).is_ok();
                 continue;
             }
             match serde_json::from_slice::<GuardMessage>(message) {

@@ -128,6 +128,19 @@ pub(super) enum GuardHint {
 enum GuardQuery {
     /// Asks for the addresses that the guard has removed and the daemon has not reported as gone.
     RemovedAddresses,
+    /// Asks for the guard's [`SettingsDigest`] if it could exit at once, and otherwise for `null`.
+    IdleSettings,
+}
+
+/// Identifies the watchdog settings of a guard. Only equal binaries can compare it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct SettingsDigest(String);
+
+impl SettingsDigest {
+    fn of(settings: Option<&WatchdogSettings>) -> Self {
+        let parts = settings.map(|it| (&it.device, it.timeout_ms, &it.slots.devices));
+        Self(format!("{parts:?}"))
+    }
 }
 
 /// The agent call that stops a resource.

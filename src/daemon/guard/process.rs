@@ -11,7 +11,9 @@ use std::time::Duration;
 use super::event_loop::{self, GuardJob};
 use super::gate::Gate;
 use super::stopping::{self, Progress};
-use super::{GuardClient, GuardProbe, SbdSlots, WatchdogSettings, is_alive, socket_path};
+use super::{
+    GuardClient, GuardProbe, SbdSlots, SettingsDigest, WatchdogSettings, is_alive, socket_path,
+};
 use crate::clock::Mono;
 use crate::process::{self, ControlGroup};
 use crate::rpc::{NodeConfig, Paths};
@@ -32,7 +34,14 @@ pub(crate) async fn connect_or_spawn(
     guard_client: &Mutex<GuardClient>,
     probe: &mut GuardProbe,
 ) {
-    let connected = || guard_client.lock().expect("lock is not poisoned").connect();
+    // The file is read as a new guard reads it, or each one could be rejected in turn.
+    let is_current = |settings| {
+        let paths = Paths::from_dir_or_env(Some(&paths.data));
+        NodeConfig::load(&paths).ok().is_none_or(|config| {
+            SettingsDigest::of(watchdog_settings(&paths, &config).as_ref()) == settings
+        })
+    };
+    let connected = || (guard_client.lock().expect("lock is not poisoned")).connect_if(is_current);
     if connected() {
         return;
     }

@@ -425,6 +425,11 @@ impl GuardState {
         now < self.lease_until || self.keep || is_idle()
     }
 
+    /// Whether nothing may be running, and the node has no lease to start anything.
+    pub(super) fn is_unused(&self, now: Mono) -> bool {
+        self.may_run.is_empty() && self.lease_until <= now
+    }
+
     /// Returns the resources that may be running.
     pub(crate) fn resources(&self) -> BTreeSet<RscId> {
         self.may_run.keys().cloned().collect()

@@ -1,0 +1,83 @@
+//! Replaces a guard that still runs the binary from before an upgrade, once the executor has probed
+//! all guarded resources.
+
+use std::path::PathBuf;
+
+use super::Router;
+use crate::cib::Cib;
+use crate::clock::{self, Mono, wall_s};
+use crate::terms::{NodeName, Verb};
+use crate::{node, policy};
+
+/// How long a node must have been idle before its guard is replaced.
+const IDLE_MS: u64 = 2_000;
+
+/// The progress of the replacement. It ends only when a current guard is connected, because a
+/// waiting guard of an earlier release can get the lock before the new one.
+#[derive(Debug)]
+pub(crate) struct GuardUpgrade {
+    /// The binary that a new guard runs.
+    program: PathBuf,
+    /// Start of the current idle period. The node is idle while it is a member and runs no
+    /// operations other than recurring monitors.
+    idle_since: Option<Mono>,
+    /// The guard that was last asked to exit. With a `nowayout` watchdog, it stays.
+    dismissed_pid: Option<i32>,
+    is_done: bool,
+}
+
+impl GuardUpgrade {
+    pub(crate) fn new(program: PathBuf) -> Self {
+        Self {
+            program,
+            idle_since: None,
+            dismissed_pid: None,
+            is_done: false,
+        }
+    }
+}
+
+impl Router {
+    pub(super) fn upgrade_guard(&mut self, is_busy: bool) {
+        let upgrade = &mut self.guard_upgrade;
+        if upgrade.is_done {
+            return;
+        }
+        let (now, view) = (Mono::now(), self.presence.snapshot());
+        let incarnation = Some(view.incarnation).filter(|_| view.held);
+        if is_busy || !node::convert::has_joined(self.node.cib(), self.me, incarnation) {
+            upgrade.idle_since = None;
+            return;
+        }
+        if now.since(*upgrade.idle_since.get_or_insert(now)) < IDLE_MS {
+            return;
+        }
+        upgrade.idle_since = None;
+        let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
+        let pid = guard_client().guard_pid();
+        if pid.is_none() || pid == upgrade.dismissed_pid {
+            return;
+        }
+        // If the binary was replaced again, no new guard would match this daemon.
+        let is_outdated = guard_client().is_outdated();
+        upgrade.is_done = !(is_outdated && guard_client().runs_other_than(&upgrade.program));
+        // A guard without a journal is the only record of what runs here until the probes end,
+        // and they may be queued behind a slow action on another node.
+        if upgrade.is_done || awaits_probes(self.node.cib(), &self.name) {
+            return;
+        }
+        tracing::info!("replacing the guard, which runs an earlier binary");
+        upgrade.dismissed_pid = pid;
+        self.new_guard_at = now;
+        (self.new_guard)();
+        guard_client().request_exit();
+    }
+}
+
+/// Whether the policy engine would probe a resource on this node.
+fn awaits_probes(cib: &Cib, node: &NodeName) -> bool {
+    let graph = policy::schedule(cib.root(), &clock::input_at(wall_s())).graph;
+    let mut probes =
+        (graph.actions()).filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
+    probes.any(|probe| probe.node.as_ref().is_some_and(|it| it.name == *node))
+}

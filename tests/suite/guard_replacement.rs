@@ -1,0 +1,107 @@
+//! Guards that a daemon finds at its start: left by an earlier daemon, or by an earlier release.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the tests start the program as a daemon does"
+)]
+
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::one_node::{self, Node, SYSTOLE};
+use crate::released::{released, unpack_program};
+
+fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let end = Instant::now() + Duration::from_secs(50);
+    while !condition() {
+        assert!(Instant::now() < end, "timed out waiting until {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Shuts the daemon down, and starts `count` guards of `program` in place of its own.
+fn stop_and_leave_guards(node: &mut Node, program: &Path, count: usize) -> Vec<Child> {
+    kill_process(Pid::from_child(&node.daemon), Signal::TERM).expect("the daemon runs");
+    node.daemon.wait().expect("the daemon exits");
+    until("its guard has exited", || {
+        one_node::guards_of(&node.home()).is_empty()
+    });
+    let mut command = Command::new(program);
+    command.args(["guard", "--dir"]).arg(node.home());
+    command.stderr(Stdio::null());
+    let guards = (0..count).map(|_| command.spawn().expect("it starts"));
+    let guards = guards.collect();
+    until("a guard listens", || {
+        std::os::unix::net::UnixStream::connect(node.home().join("guard.sock")).is_ok()
+    });
+    guards
+}
+
+fn start(node: &mut Node) {
+    node.daemon = one_node::spawn(&node.home());
+    node.wait_until_ready();
+}
+
+fn has_exited(guard: &mut Child) -> bool {
+    guard.try_wait().expect("it is a child").is_some()
+}
+
+/// Configures a file as the watchdog, and returns a check that it is being fed.
+fn configure_watchdog(node: &Node) -> impl Fn() -> bool + use<> {
+    let (device, file) = (node.dir.path().join("dog"), node.home().join("node.toml"));
+    let settings = std::fs::read_to_string(&file).expect("readable");
+    let settings = format!("{settings}\n[watchdog]\ndevice = {device:?}\n");
+    std::fs::write(file, settings).expect("writable");
+    move || std::fs::read_to_string(&device).is_ok_and(|it| it.contains("fed_at"))
+}
+
+#[test]
+fn start_arms_a_watchdog_that_an_idle_guard_does_not_know() {
+    let mut node = Node::start();
+    let mut guards = stop_and_leave_guards(&mut node, Path::new(SYSTOLE), 1);
+    let is_armed = configure_watchdog(&node);
+    start(&mut node);
+    assert!(is_armed());
+    until("the idle guard has exited", || has_exited(&mut guards[0]));
+}
+
+#[test]
+fn start_keeps_an_idle_guard_with_the_same_settings() {
+    let mut node = Node::start();
+    let mut guards = stop_and_leave_guards(&mut node, Path::new(SYSTOLE), 1);
+    start(&mut node);
+    assert!(!has_exited(&mut guards[0]));
+}
+
+#[test]
+fn start_keeps_a_guard_with_resources_although_the_settings_differ() {
+    let mut node = Node::start();
+    node.ok("crm configure property stonith-enabled=false");
+    node.ok("crm -w configure primitive d ocf:systole:Dummy");
+    let is_armed = configure_watchdog(&node);
+    node.daemon.kill().expect("the daemon runs");
+    node.daemon.wait().expect("the daemon exits");
+    start(&mut node);
+    assert!(!is_armed());
+}
+
+/// On a slow host, those releases left surplus guards, which get the lock before a new one.
+#[test]
+fn upgrade_replaces_each_waiting_guard_of_an_earlier_release() {
+    for release in released().into_iter().take(1) {
+        let mut node = Node::start();
+        let program = node.dir.path().join("released");
+        unpack_program(&release, &program);
+        let mut guards = stop_and_leave_guards(&mut node, &program, 3);
+        start(&mut node);
+        until("the released guards have exited", || {
+            guards.iter_mut().all(has_exited)
+        });
+        until("one guard runs", || {
+            one_node::guards_of(&node.home()).len() == 1
+        });
+    }
+}
