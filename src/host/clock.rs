@@ -61,6 +61,30 @@ impl Mono {
     }
 }
 
+/// Like `tokio::time::timeout`, for work that makes no progress while this process is stalled.
+/// A stall uses at most a tenth of `limit`, and the work gets time to collect its result after one.
+#[doc(hidden)]
+pub async fn timeout_excluding_stalls<T>(
+    limit: Duration,
+    work: impl Future<Output = T>,
+) -> Option<T> {
+    const STEPS: u32 = 10;
+    let expiry = async {
+        let (step, mut delay) = (limit / STEPS, Duration::ZERO);
+        for _ in 0..STEPS {
+            let began = tokio::time::Instant::now();
+            tokio::time::sleep(step).await;
+            delay = began.elapsed().saturating_sub(step);
+        }
+        tokio::time::sleep(delay.min(step)).await;
+    };
+    tokio::select! {
+        biased;
+        result = work => Some(result),
+        () = expiry => None,
+    }
+}
+
 /// Offset in seconds added to the wall clock in this process. Only test clusters set it
 /// ([`LAB_CLOCK`]), to simulate clock jumps without changing the shared system clock.
 static WALL_CLOCK_OFFSET_S: AtomicI64 = AtomicI64::new(0);
@@ -136,4 +160,32 @@ pub fn simulated<T>(mono: Mono, wall_s: i64, work: impl FnOnce() -> T) -> T {
     let result = work();
     SIMULATED.set(outer);
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, advance, sleep};
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(20);
+
+    #[tokio::test(start_paused = true)]
+    async fn work_continues_after_a_stall_across_its_deadline() {
+        for stall_at in [Duration::ZERO, LIMIT - Duration::from_secs(1)] {
+            let work = async {
+                sleep(stall_at).await;
+                advance(3 * LIMIT).await;
+                sleep(Duration::from_millis(500)).await;
+            };
+            assert!(timeout_excluding_stalls(LIMIT, work).await.is_some());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn hung_work_times_out_at_its_limit() {
+        let began = Instant::now();
+        let result = timeout_excluding_stalls(LIMIT, std::future::pending::<()>()).await;
+        assert_eq!((result, began.elapsed().as_secs()), (None, LIMIT.as_secs()));
+    }
 }

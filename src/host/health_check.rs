@@ -59,15 +59,20 @@ impl HealthCheck {
         let mut kind = self.0.clone();
         let mut limit = Duration::from_millis(timeout_ms);
         match &mut kind {
-            CheckKind::Tcp(target) | CheckKind::Http(target, _) => target.timeout_ms = timeout_ms,
+            // The timeouts of its steps would count a stall of this process.
+            CheckKind::Tcp(target) | CheckKind::Http(target, _) => {
+                target.timeout_ms = u32::MAX.into()
+            }
             // Its own timeout also kills it.
             CheckKind::Program(script) => (script.timeout_ms, limit) = (timeout_ms, Duration::MAX),
             _ => {}
         }
-        match tokio::time::timeout(limit, check::ask(&kind, CheckScope::All)).await {
-            Ok(CheckResult::Good(_)) => Ok(()),
-            Ok(CheckResult::Bad(reason)) => Err(reason),
-            Err(_) => Err("timed out".into()),
+        match crate::clock::timeout_excluding_stalls(limit, check::ask(&kind, CheckScope::All))
+            .await
+        {
+            Some(CheckResult::Good(_)) => Ok(()),
+            Some(CheckResult::Bad(reason)) => Err(reason),
+            None => Err("timed out".into()),
         }
     }
 }
@@ -148,6 +153,20 @@ mod tests {
             assert!(text.parse::<HealthCheck>().is_err(), "{text}");
         }
         assert!("https://[::1]".parse::<HealthCheck>().is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_stall_of_the_daemon_fails_no_check() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let _ = stream.read(&mut [0; 1024]).await;
+            std::thread::sleep(Duration::from_millis(2_100));
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            let _ = stream.write_all(b"HTTP/1.0 200 OK\r\n\r\n").await;
+        });
+        assert_eq!(url.parse::<HealthCheck>().unwrap().run(2_000).await, Ok(()));
     }
 
     #[tokio::test]

@@ -17,8 +17,9 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
+use crate::clock::timeout_excluding_stalls;
 use crate::net::lease::RENEW_MS;
 use crate::ocf::{self, Env};
 use crate::process::{CapturedOutput, ProcessExit, ProcessOutput, ProcessSpec};
@@ -116,7 +117,8 @@ pub async fn run(spec: &ProcessSpec, stop: impl Future<Output = ()>) -> Option<P
             JOBS.send(job).await.ok()?;
             responded.await.ok()
         };
-        timeout(spec.timeout?, action).await.transpose()
+        let result = timeout_excluding_stalls(spec.timeout?, action).await;
+        result.ok_or(ProcessExit::TimedOut).transpose()
     };
     let stdout = CapturedOutput::new(spec.output_limit);
     let mut stderr = stdout.clone();
@@ -128,7 +130,7 @@ pub async fn run(spec: &ProcessSpec, stop: impl Future<Output = ()>) -> Option<P
                 stderr.push(messages.as_bytes());
                 ProcessExit::Exited(status.into())
             }
-            Err(_) => ProcessExit::TimedOut,
+            Err(how) => how,
         },
     };
     Some(ProcessOutput {

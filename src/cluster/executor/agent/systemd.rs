@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio_stream::StreamExt as _;
 use zbus::zvariant::OwnedObjectPath;
 
-use crate::clock::Mono;
+use crate::clock::{Mono, timeout_excluding_stalls};
 use crate::executor::types::{Invocation, Outcome};
 use crate::terms::{AgentName, ExecStatus, OcfExit, Standard, Verb, span};
 
@@ -79,7 +79,10 @@ pub async fn run(
     stop: impl Future<Output = ()>,
 ) -> Outcome {
     let started = Mono::now();
-    let limit = Duration::from_millis(call.timeout_ms);
+    let limit = match call.timeout_ms {
+        0 => Duration::MAX,
+        ms => Duration::from_millis(ms),
+    };
     let unit = unit_name(&call.agent.kind);
     let mut action = UnitAction {
         agent_env,
@@ -90,13 +93,12 @@ pub async fn run(
     };
     let mut stop = std::pin::pin!(stop);
     let mut outcome = tokio::select! {
-        outcome = action.run() => outcome,
-        () = tokio::time::sleep(limit), if call.timeout_ms > 0 => {
+        outcome = timeout_excluding_stalls(limit, action.run()) => outcome.unwrap_or_else(|| {
             let within = span::readable(call.timeout_ms);
             let mut reason = format!("systemd {} job for {unit} timed out: it did not end within {within}", call.task);
             reason.extend(action.bus_error.map(|error| format!("; last D-Bus error: {error}")));
             Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
-        }
+        }),
         () = &mut stop => Outcome {
             killed: true,
             ..Outcome::failed(ExecStatus::Cancelled, OcfExit::OK, String::new())

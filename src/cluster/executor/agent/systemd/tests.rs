@@ -363,6 +363,23 @@ async fn starts_monitors_and_stops_unit() {
     );
 }
 
+#[tokio::test]
+async fn a_stall_of_the_daemon_is_no_timeout_of_a_stop() {
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    fixture.world.set("web.service", "active");
+    let mut call = invocation("web", "stop");
+    call.timeout_ms = 3_000;
+    let stall = async {
+        tokio::task::yield_now().await;
+        std::thread::sleep(Duration::from_millis(3_100));
+        std::future::pending().await
+    };
+    let outcome = run(&fixture.agent_env, &call, stall).await;
+    assert_eq!((outcome.status, outcome.rc.0), (ExecStatus::Done, 0));
+}
+
 /// Unless the drop-in is removed, the unit's job and the daemon's stop deadlock.
 #[tokio::test]
 async fn jobs_complete_during_shutdown() {
