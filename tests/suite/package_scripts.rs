@@ -73,3 +73,25 @@ fn invalid_settings_leave_the_daemons_running() {
     assert_eq!(commands, UPGRADE[2..]);
     assert!(errors.contains("systole.service still runs the previous version"));
 }
+
+#[test]
+fn the_generated_units_of_each_release_are_known() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let program = dir.path().join("systole");
+    for release in crate::released::released() {
+        crate::released::unpack_program(&release, &program);
+        for option in ["", "--remote"] {
+            let script = format!(
+                "sum=$($0 unit {option} | sed \"s|$0|/usr/sbin/systole|g\" | sha256sum | cut -c -64)\n\
+                 grep -q $sum src/packages/steps"
+            );
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &script]).arg(&program);
+            let status = shell.current_dir(env!("CARGO_MANIFEST_DIR")).status();
+            assert!(
+                status.expect("the shell runs").success(),
+                "add the checksum of `systole unit {option}` of {release:?} to drop_old_unit"
+            );
+        }
+    }
+}
