@@ -61,6 +61,29 @@ impl Mono {
     }
 }
 
+/// A timer that fires later than this indicates a stall, not an ordinary scheduling delay.
+const MIN_STALL: Duration = Duration::from_millis(100);
+
+/// Sleeps for `limit`, of which a stall of this process uses at most a tenth. At least a tenth
+/// remains after a stall. A process that stalls continually still finishes, after twenty stalls.
+pub(crate) async fn sleep_excluding_stalls(limit: Duration) {
+    const STEPS: u32 = 10;
+    let (step, mut left) = (limit / STEPS, limit);
+    for _ in 0..2 * STEPS {
+        let (wait, began) = (step.min(left), tokio::time::Instant::now());
+        tokio::time::sleep(wait).await;
+        let elapsed = began.elapsed();
+        left = if elapsed > wait + MIN_STALL {
+            (left - wait).max(step)
+        } else {
+            left.saturating_sub(elapsed)
+        };
+        if left.is_zero() {
+            return;
+        }
+    }
+}
+
 /// Like `tokio::time::timeout`, for work that makes no progress while this process is stalled.
 /// A stall uses at most a tenth of `limit`, and the work gets time to collect its result after one.
 #[doc(hidden)]
@@ -68,20 +91,10 @@ pub async fn timeout_excluding_stalls<T>(
     limit: Duration,
     work: impl Future<Output = T>,
 ) -> Option<T> {
-    const STEPS: u32 = 10;
-    let expiry = async {
-        let (step, mut delay) = (limit / STEPS, Duration::ZERO);
-        for _ in 0..STEPS {
-            let began = tokio::time::Instant::now();
-            tokio::time::sleep(step).await;
-            delay = began.elapsed().saturating_sub(step);
-        }
-        tokio::time::sleep(delay.min(step)).await;
-    };
     tokio::select! {
         biased;
         result = work => Some(result),
-        () = expiry => None,
+        () = sleep_excluding_stalls(limit) => None,
     }
 }
 
@@ -180,6 +193,29 @@ mod tests {
             };
             assert!(timeout_excluding_stalls(LIMIT, work).await.is_some());
         }
+    }
+
+    /// Returns when hung work times out in a process that runs only once in each `period`.
+    async fn expiry_with_period(period: Duration) -> Duration {
+        let began = Instant::now();
+        let work = async {
+            loop {
+                advance(period).await;
+            }
+        };
+        timeout_excluding_stalls::<()>(LIMIT, work).await;
+        began.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn scheduling_delays_do_not_lengthen_the_limit() {
+        let expiry = expiry_with_period(Duration::from_millis(90)).await;
+        assert!((LIMIT..LIMIT + MIN_STALL).contains(&expiry), "{expiry:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn hung_work_times_out_despite_continual_stalls() {
+        assert!(expiry_with_period(LIMIT).await <= 21 * LIMIT);
     }
 
     #[tokio::test(start_paused = true)]

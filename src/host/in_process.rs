@@ -90,7 +90,7 @@ pub fn enable() {
     IS_ENABLED.store(true, Ordering::Relaxed);
 }
 
-/// Runs an OCF action like `process::run`. Returns `None` if it needs a process.
+/// Runs an OCF action like `process::run_action`. Returns `None` if it needs a process.
 pub async fn run(spec: &ProcessSpec, stop: impl Future<Output = ()>) -> Option<ProcessOutput> {
     let kind = InProcessKind::from_type(spec.program.file_name()?.to_str()?)?;
     if !IS_ENABLED.load(Ordering::Relaxed) || !is_this_binary(&spec.program) {

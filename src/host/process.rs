@@ -40,10 +40,12 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use futures_util::future::Either;
 use rustix::process::{Pid, Signal};
 use tokio::process::Child;
 use tokio::time::Instant;
 
+use crate::clock::sleep_excluding_stalls;
 use orphans::RegistrationFile;
 use streams::{ChildInput, OutputStream};
 
@@ -159,12 +161,20 @@ const MAX_ETXTBSY_RETRIES: usize = 20;
 const KILL_WAIT: Duration = Duration::from_secs(5);
 /// Runs a program until it exits, times out, or `stop` completes.
 pub async fn run(spec: ProcessSpec, stop: impl Future<Output = ()>) -> ProcessOutput {
-    run_with_grace(spec, None, stop).await
+    supervise(spec, tokio::time::sleep, None, stop).await
 }
 
-/// Like [`run`]. With `grace`, a timeout sends SIGTERM to the group, and SIGKILL that much later.
-pub(crate) async fn run_with_grace(
+/// Like [`run`], for a resource action: a stall of this process does not use up the timeout. The
+/// agent may have been paused too, or have waited for a tool's response or for room in a pipe.
+pub async fn run_action(spec: ProcessSpec, stop: impl Future<Output = ()>) -> ProcessOutput {
+    supervise(spec, sleep_excluding_stalls, None, stop).await
+}
+
+/// Runs a program whose timeout is measured by `timer`. With `grace`, a timeout sends SIGTERM to the
+/// group, and SIGKILL that much later.
+async fn supervise<T: Future<Output = ()>>(
     mut spec: ProcessSpec,
+    timer: impl FnOnce(Duration) -> T,
     mut grace: Option<Duration>,
     stop: impl Future<Output = ()>,
 ) -> ProcessOutput {
@@ -205,7 +215,7 @@ pub(crate) async fn run_with_grace(
     let limit = spec
         .timeout
         .unwrap_or(Duration::from_secs(60 * 60 * 24 * 365));
-    let deadline = tokio::time::sleep_until(started + limit);
+    let deadline = Either::Left(timer(limit.saturating_sub(started.elapsed())));
     tokio::pin!(deadline);
     let mut timed_out = None;
     let exit = loop {
@@ -224,7 +234,7 @@ pub(crate) async fn run_with_grace(
                 };
                 let _ = rustix::process::kill_process_group(pid, Signal::TERM);
                 timed_out = Some(ProcessExit::TimedOut);
-                deadline.as_mut().reset(Instant::now() + grace);
+                deadline.set(Either::Right(tokio::time::sleep(grace)));
             }
             () = &mut stop => break kill_and_reap(&program, child, pid, spec.kill, ProcessExit::Stopped).await,
         }

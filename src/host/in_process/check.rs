@@ -9,7 +9,7 @@ use crate::ocf;
 use crate::process::script::{self, GRACE, Output};
 use crate::process::{self, CapturedOutput, ProcessExit, ProcessOutput, ProcessSpec, agent_script};
 
-/// Runs an action of the agent like `process::run`. `read_attribute` returns a local node attribute.
+/// Runs an action of the agent like `process::run_action`. `read_attribute` returns a local node attribute.
 pub async fn run<F: Future<Output = Option<String>>>(
     mut spec: ProcessSpec,
     read_attribute: impl FnOnce(String) -> F,
@@ -17,10 +17,10 @@ pub async fn run<F: Future<Output = Option<String>>>(
 ) -> ProcessOutput {
     let mut stop = std::pin::pin!(stop);
     let Some(check) = Check::parse(&spec) else {
-        return process::run(spec, stop).await;
+        return process::run_action(spec, stop).await;
     };
     let Some(output) = check.run_command(&mut stop).await else {
-        return process::run(spec, stop).await;
+        return process::run_action(spec, stop).await;
     };
     let Some(status) = agent_script::shell_status(&output.how) else {
         return output;
@@ -38,11 +38,12 @@ pub async fn run<F: Future<Output = Option<String>>>(
         };
     }
     let elapsed = Duration::from_millis(output.run_ms);
-    spec.timeout = spec.timeout.map(|it| it.saturating_sub(elapsed));
+    // A stall of the daemon may have prolonged the command beyond the timeout.
+    spec.timeout = (spec.timeout).map(|it| it.saturating_sub(elapsed).max(it / 10));
     let spec = spec
         .env("SYSTOLE_CHECK_STATUS", status.to_string())
         .env("SYSTOLE_CHECK_LINE", line);
-    let mut recorded = process::run(spec, stop).await;
+    let mut recorded = process::run_action(spec, stop).await;
     recorded.run_ms += output.run_ms;
     recorded
 }

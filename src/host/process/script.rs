@@ -5,7 +5,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::{ProcessExit, ProcessOutput, ProcessSpec, nss, run_with_grace, signal_text};
+use super::{ProcessExit, ProcessOutput, ProcessSpec, nss, signal_text, supervise};
+use crate::clock::sleep_excluding_stalls;
 
 /// Searched after the inherited `PATH`.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -44,7 +45,7 @@ pub(crate) async fn execute(
     };
     args.extend(words.iter().map(String::as_str));
     (spec.program, spec.args) = ("/bin/sh".into(), args.into_iter().map(Into::into).collect());
-    run_with_grace(spec, Some(GRACE), stop).await
+    supervise(spec, sleep_excluding_stalls, Some(GRACE), stop).await
 }
 
 /// Splits a command line. One that begins with a redirection is a common test of a port,

@@ -74,6 +74,21 @@ async fn a_stall_of_the_caller_is_no_timeout_of_the_program() {
 }
 
 #[tokio::test]
+async fn an_action_that_waits_for_its_stalled_caller_continues() {
+    let limit = Duration::from_secs(3);
+    // The output exceeds the pipe's capacity, so the program blocks until the stall ends.
+    let spec = ProcessSpec::new("/bin/sh").timeout(limit).arg("-c");
+    let spec = spec.arg("sleep 0.1; head -c 10000000 /dev/zero");
+    let stall = || async {
+        tokio::task::yield_now().await;
+        std::thread::sleep(limit);
+        pending().await
+    };
+    assert_eq!(run(spec.clone(), stall()).await.how, ProcessExit::TimedOut);
+    assert_eq!(run_action(spec, stall()).await.how, ProcessExit::Exited(0));
+}
+
+#[tokio::test]
 async fn stop_kills_program() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let program = script(dir.path(), "#!/bin/sh\nsleep 100\n");

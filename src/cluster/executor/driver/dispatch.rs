@@ -34,7 +34,7 @@ pub(super) async fn run(
     let mut stop = std::pin::pin!(stop);
     match in_process::run(&spec, &mut stop).await {
         Some(output) => output,
-        None => process::run(spec, stop).await,
+        None => process::run_action(spec, stop).await,
     }
 }
 
