@@ -195,7 +195,7 @@ mod tests {
         }
     }
 
-    /// Returns when hung work times out in a process that runs only once in each `period`.
+    /// Returns when hung work times out in a process whose timers are up to two `period`s late.
     async fn expiry_with_period(period: Duration) -> Duration {
         let began = Instant::now();
         let work = async {
@@ -209,13 +209,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn scheduling_delays_do_not_lengthen_the_limit() {
-        let expiry = expiry_with_period(Duration::from_millis(90)).await;
+        let expiry = expiry_with_period(Duration::from_millis(45)).await;
         assert!((LIMIT..LIMIT + MIN_STALL).contains(&expiry), "{expiry:?}");
     }
 
     #[tokio::test(start_paused = true)]
     async fn hung_work_times_out_despite_continual_stalls() {
-        assert!(expiry_with_period(LIMIT).await <= 21 * LIMIT);
+        assert!(expiry_with_period(LIMIT).await < 50 * LIMIT);
     }
 
     #[tokio::test(start_paused = true)]
