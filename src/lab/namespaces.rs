@@ -7,6 +7,7 @@
 //! freezer:  systole demo   root only, also outside: freezes and thaws disks
 //! ```
 
+use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -90,6 +91,7 @@ pub fn enter_namespaces() -> Result<NamespaceSide, NamespaceError> {
     let status = child
         .args(env::args_os().skip(1))
         .env(ROLE_ENV, "1")
+        .env("PATH", root_search_path(env::var_os("PATH")))
         .envs(freezer.iter().map(DiskFreezer::socket_env))
         .status()?;
     drop((cgroup, freezer));
@@ -97,6 +99,14 @@ pub fn enter_namespaces() -> Result<NamespaceSide, NamespaceError> {
         .code()
         .unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
     Ok(NamespaceSide::Outside(u8::try_from(code).unwrap_or(1)))
+}
+
+/// Extends the caller's `PATH` for the lab's programs, which run as root. An ordinary user's often
+/// lacks the directories of `nft` and `sysctl`.
+fn root_search_path(own: Option<OsString>) -> OsString {
+    let mut path = own.unwrap_or_else(|| "/usr/bin:/bin".into());
+    path.push(":/usr/local/sbin:/usr/sbin:/sbin");
+    path
 }
 
 /// PID of this process in the outer PID namespace.
