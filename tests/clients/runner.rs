@@ -40,7 +40,8 @@ fn outside(scenarios: &[Scenario]) -> ExitCode {
             None => missing(programs)
                 .map(|path| format!("{path} is not installed"))
                 .or_else(|| {
-                    needs_root(name).then(|| "it changes users, and so needs root".to_owned())
+                    needs_root(name)
+                        .then(|| "it involves other users, and so needs root".to_owned())
                 }),
         };
         if let Some(why) = &why {
@@ -58,13 +59,17 @@ fn outside(scenarios: &[Scenario]) -> ExitCode {
     conclusion.exit_code()
 }
 
-/// Database servers and Pacemaker run as their own users, which a single-user namespace does not
-/// have.
+/// Database servers and Pacemaker run as their own users, and crmsh and pcs need files of those
+/// users. A single-user namespace does not have them.
 fn needs_root(name: &str) -> bool {
-    (name.starts_with("agents::")
-        || name.starts_with("stacks::")
-        || name == "differential::sequences")
-        && !rustix::process::geteuid().is_root()
+    let prefixes = [
+        "agents::",
+        "stacks::",
+        "crmsh::",
+        "pcs::",
+        "differential::sequences",
+    ];
+    prefixes.iter().any(|prefix| name.starts_with(prefix)) && !rustix::process::geteuid().is_root()
 }
 
 fn missing(programs: &str) -> Option<&str> {

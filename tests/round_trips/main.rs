@@ -34,7 +34,10 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let asked = std::env::var("SYSTOLE_ROUND_TRIPS").unwrap_or_default();
     let Some(crmsh) = Crmsh::find() else {
-        fixtures::require(false, "Debian's crmsh is not installed");
+        fixtures::require(
+            false,
+            "Debian's crmsh is not installed, or this user cannot run it",
+        );
         return ExitCode::SUCCESS;
     };
     let mut trials = guides::trials(&crmsh);
