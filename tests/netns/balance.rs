@@ -44,6 +44,9 @@ pub(crate) const SECOND: Duration = Duration::from_secs(1);
 const WEB: &str = "protocol TCP; lvs_sched rr; delay_loop 0.5; warmup 0; retry 1; delay_before_retry 0.2; connect_timeout 1; \
     real_server 10.77.0.2 80 { HTTP_GET { url { path /health } } }; \
     real_server 10.77.0.3 80 { HTTP_GET { url { path /health } } }";
+/// nginx changes the owner of these directories, so it must not use the machine's own.
+pub(crate) const NGINX_TEMP_PATHS: &str = "client_body_temp_path /run/nginx; proxy_temp_path /run/nginx; \
+    fastcgi_temp_path /run/nginx; uwsgi_temp_path /run/nginx; scgi_temp_path /run/nginx;";
 const PROCESS: &str = "/run/resource-agents/systole-VirtualServer/process";
 
 pub(crate) fn shell(lab: &Lab, host: &str, line: &str) -> String {
@@ -101,7 +104,7 @@ pub(crate) fn nginx(lab: &Lab, host: &str) -> Job {
     let file = "/run/nginx.conf";
     let config = format!(
         "daemon off; master_process off; user root; pid /run/nginx.pid; error_log /dev/null; events {{ }} \
-         http {{ access_log off; keepalive_timeout 0; server {{ listen 80; location / {{ return 200 {host}; }} }} }}"
+         http {{ {NGINX_TEMP_PATHS} access_log off; keepalive_timeout 0; server {{ listen 80; location / {{ return 200 {host}; }} }} }}"
     );
     shell(lab, host, &format!("echo '{config}' > {file}"));
     lab.start(host, "nginx", &["/usr/sbin/nginx", "-c", file], &[])

@@ -13,6 +13,7 @@ use rustix::process::Signal;
 use systole::demo::cluster::Cluster;
 use systole::demo::lab::{CLIENT, Job, Lab};
 
+use crate::balance::NGINX_TEMP_PATHS;
 use crate::cluster::lab_of;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
@@ -76,7 +77,7 @@ fn serve(lab: &Lab, host: &str, name: &str) -> Job {
     let file = format!("/run/{name}.conf");
     let config = format!(
         "daemon off; master_process off; user root; pid /run/{name}.pid; error_log /dev/null; events {{ }} \
-         http {{ access_log off; keepalive_timeout 0; server {{ listen 80; listen 3306; location / {{ return 200 {host}; }} }} }}"
+         http {{ {NGINX_TEMP_PATHS} access_log off; keepalive_timeout 0; server {{ listen 80; listen 3306; location / {{ return 200 {host}; }} }} }}"
     );
     shell(lab, host, &format!("echo '{config}' > {file}"));
     let argv = [program.to_str().unwrap(), "-c", &file];
