@@ -39,6 +39,11 @@ fn count() -> usize {
     std::env::var("CONNECTIONS").map_or(100, |n| n.parse().unwrap())
 }
 
+/// Recent kernels refuse the rules that forward packets in a user namespace.
+fn can_forward() -> bool {
+    crate::has_real_root("forwarding with nftables")
+}
+
 fn parameters(ip: &str, drain_s: u32) -> String {
     format!("ip={ip} nic=eth0 drain={drain_s}")
 }
@@ -83,6 +88,9 @@ fn until_gone(lab: &Lab, host: &str, ip: &str) {
 /// Two addresses drain at once. When one has finished, the old host must still not answer ARP
 /// requests for the other.
 fn two_addresses_drain_on_one_interface() {
+    if !can_forward() {
+        return;
+    }
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &HOSTS) else {
         return;
@@ -125,6 +133,9 @@ fn two_addresses_drain_on_one_interface() {
 /// On the new host, the process that monitors the old host is killed. Connections made to the new
 /// host survive, however long they are idle.
 fn connections_survive_the_loss_of_the_watcher() {
+    if !can_forward() {
+        return;
+    }
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &HOSTS) else {
         return;
@@ -150,13 +161,16 @@ fn connections_survive_the_loss_of_the_watcher() {
 }
 
 fn connections_survive_repeated_moves() {
+    if !can_forward() {
+        return;
+    }
     let lab = lab(3);
     moves(&lab, "10.77.0.100", &parameters("10.77.0.100", 60));
 }
 
 /// The kernel's duplicate address detection runs during the moves and finds no duplicate.
 fn connections_survive_repeated_moves_ipv6() {
-    if !crate::has_programs(&["ip"]) {
+    if !can_forward() || !crate::has_programs(&["ip"]) {
         return;
     }
     let lab = lab(3);

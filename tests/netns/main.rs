@@ -139,6 +139,14 @@ fn has_programs(names: &[&str]) -> bool {
     })
 }
 
+/// Whether the scenario runs as the machine's root, not as the only user of a user namespace.
+/// Reports a skip if not.
+fn has_real_root(need: &str) -> bool {
+    let map = std::fs::read_to_string("/proc/self/uid_map").unwrap();
+    let is_real = map.split_whitespace().eq(["0", "0", "4294967295"]);
+    fixtures::require(is_real, &format!("{need} requires root"))
+}
+
 fn main() -> ExitCode {
     match std::env::var(SCENARIO) {
         Ok(name) => inside(&name),

@@ -123,6 +123,9 @@ fn virtual_servers_are_monitored_without_processes() {
 }
 
 fn a_check_runs_only_its_command() {
+    if !crate::has_real_root("running a check as another user") {
+        return;
+    }
     let lab = lab_of(1, false);
     let run = |command: &str| shell(&lab, "host1", command);
     let dir = lab.dir().display().to_string();

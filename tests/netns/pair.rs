@@ -545,7 +545,10 @@ fn starts_from_nothing() {
 
 /// A sample of the differential test.
 fn matches_keepalived() {
-    if !has_partner() || !crate::has_programs(&["python3"]) {
+    if !has_partner()
+        || !crate::has_programs(&["python3"])
+        || !crate::has_real_root("keepalived's script_user")
+    {
         return;
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/pair/differential.py");
