@@ -346,6 +346,10 @@ fn active_active_pair() {
 }
 
 fn unicast_with_notify_scripts() {
+    // In a user namespace, `/` belongs to another user, so no script counts as secure.
+    if !crate::has_real_root("enable_script_security") {
+        return;
+    }
     let Some(lab) = stage(3, false) else { return };
     for host in ["host1", "host2"] {
         serve(&lab, host, "nginx");
