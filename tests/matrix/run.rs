@@ -314,6 +314,11 @@ impl<'a> CellRun<'a> {
             Place::Idle => [nodes[1].clone()].into(),
             Place::Leader => [leader.to_owned()].into(),
             Place::Witness => situation.witness.iter().cloned().collect(),
+            // A witness has no fence device.
+            Place::All if self.cell.fault.dependency == "device" => (situation.members.iter())
+                .filter(|it| situation.witness.as_ref() != Some(it))
+                .cloned()
+                .collect(),
             Place::All => situation.members.clone(),
         };
         let (active, targets) = (nodes.swap_remove(0), &situation.targets);
