@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::attribute_recovery;
 use super::backlog::Backlog;
-use super::monitor::{Effect, MIN_TIMEOUT_MS, Monitor, Observation, Peer, PeerRecord};
+use super::monitor::{Effect, MIN_TIMEOUT_MS, Monitor, Observation, OwnRecord, Peer, PeerRecord};
 use super::two_node::{self, PairObservation};
 use crate::attributes;
 use crate::cib::status::node_state::NodeState;
@@ -268,6 +268,9 @@ impl Driver {
                 ),
                 commit_wait_ms: now.since(awaited.1),
                 peers: others.map(|it| self.observe(now, &state.cib, it)).collect(),
+                own_record: self
+                    .own_record(&state.cib)
+                    .filter(|it| state.members.contains_key(&it.id)),
             };
             let is_active =
                 self.raft.leadership().borrow().mine && state.level() >= Level::OWNERSHIP;
@@ -297,6 +300,15 @@ impl Driver {
             }
             sleep(STEP_INTERVAL).await;
         }
+    }
+
+    fn own_record(&self, cib: &Cib) -> Option<OwnRecord> {
+        let id = self.raft.node();
+        Some(OwnRecord {
+            id,
+            cause: Degradation::read(coordinator::state_of(cib, id)?)?,
+            progress: self.own_progress(),
+        })
     }
 
     fn observe(&self, now: Mono, cib: &Cib, member: &Member) -> Peer {

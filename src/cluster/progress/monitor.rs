@@ -63,6 +63,23 @@ pub(super) struct Observation {
     /// How long the oldest entry in the log has waited for its commit.
     pub(super) commit_wait_ms: u64,
     pub(super) peers: Vec<Peer>,
+    /// Set if an earlier leader has recorded this one as degraded.
+    pub(super) own_record: Option<OwnRecord>,
+}
+
+/// An earlier leader's verdict on this one. No other node can withdraw it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct OwnRecord {
+    pub(super) id: NodeId,
+    pub(super) cause: Degradation,
+    pub(super) progress: Progress,
+}
+
+impl OwnRecord {
+    /// Whether the verdict no longer holds for a leader that a majority gets through to.
+    fn is_outdated(&self) -> bool {
+        self.cause == Degradation::Unreachable || !is_disk_busy(&self.progress)
+    }
 }
 
 /// An output for the driver.
@@ -141,7 +158,8 @@ impl Monitor {
 
         let mut successor = healthy().map(|(peer, _)| peer).find(|it| it.may_lead);
         successor.take_if(|_| !may_hand_over);
-        let mut effects = Vec::new();
+        let outdated = input.own_record.filter(OwnRecord::is_outdated);
+        let mut effects = Vec::from_iter(outdated.map(|it| Effect::Record(it.id, None)));
         self.excluded
             .retain(|id| input.peers.iter().any(|peer| peer.id == *id));
         for (peer, verdict) in &verdicts {
@@ -232,7 +250,11 @@ impl Monitor {
 }
 
 fn has_busy_disk(peer: &Peer) -> bool {
-    (peer.progress).is_some_and(|it| it.disk_failed || it.disk_stalled_ms > BUSY_DISK_MS)
+    peer.progress.as_ref().is_some_and(is_disk_busy)
+}
+
+fn is_disk_busy(progress: &Progress) -> bool {
+    progress.disk_failed || progress.disk_stalled_ms > BUSY_DISK_MS
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 use super::*;
 
+const LEADER: NodeId = NodeId(1);
 const FAULTY: NodeId = NodeId(3);
 
 /// The leader, node 1, and what it has done.
@@ -30,6 +31,7 @@ impl World {
             loss_timeout_ms: 5_000,
             commit_wait_ms: 0,
             peers: (2..=voters).map(peer).collect(),
+            own_record: None,
         };
         Self {
             monitor: Monitor::default(),
@@ -55,6 +57,7 @@ impl World {
             (self.input.peers.iter_mut()).for_each(|peer| fault(peer, second * 1_000));
             for effect in self.monitor.step(self.now, &self.input) {
                 match effect {
+                    Effect::Record(LEADER, None) => self.input.own_record = None,
                     Effect::Record(id, cause) => self.record(id).cause = cause,
                     Effect::HandOver(id) => self.handovers.push(id),
                     Effect::HandOverIfReached(id) => {
@@ -212,5 +215,27 @@ fn leader_that_no_peer_reaches_hands_over_if_it_reaches_them() {
         });
         assert_eq!(world.handovers.len(), usize::from(reaches_peers));
         assert!(!world.excludes());
+    }
+}
+
+#[test]
+fn new_leader_withdraws_an_outdated_verdict_on_itself() {
+    for (cause, disk_failed, stays) in [
+        (Degradation::Unreachable, false, false),
+        (Degradation::Disk, false, false),
+        (Degradation::Disk, true, true),
+    ] {
+        let mut w = World::new(3);
+        w.input.own_record = Some(OwnRecord {
+            id: LEADER,
+            cause,
+            progress: Progress {
+                disk_failed,
+                ..Progress::default()
+            },
+        });
+        // The previous leader is lost.
+        w.run(1, on_faulty(|peer, _| peer.progress = None));
+        assert_eq!(w.input.own_record.is_some(), stays, "{cause:?}");
     }
 }
