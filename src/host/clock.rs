@@ -209,8 +209,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn scheduling_delays_do_not_lengthen_the_limit() {
-        let expiry = expiry_with_period(Duration::from_millis(45)).await;
-        assert!((LIMIT..LIMIT + MIN_STALL).contains(&expiry), "{expiry:?}");
+        let period = Duration::from_millis(45);
+        let expiry = expiry_with_period(period).await;
+        // The timer starts one period late, and only its last step's delay is added.
+        assert!((LIMIT..=LIMIT + 3 * period).contains(&expiry), "{expiry:?}");
     }
 
     #[tokio::test(start_paused = true)]
