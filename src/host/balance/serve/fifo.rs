@@ -43,9 +43,10 @@ mod tests {
         options.read(true).custom_flags(nix::libc::O_NONBLOCK);
         let mut reader = options.open(&path).unwrap();
         write(&[path], "VS [192.0.2.100]:tcp:80 UP");
-        let mut text = String::new();
-        reader.read_to_string(&mut text).unwrap();
-        assert_eq!(text, "VS [192.0.2.100]:tcp:80 UP\n");
+        // There may be no end of file yet, if another test's fork has inherited the writing end.
+        let mut text = [0; 256];
+        let length = reader.read(&mut text).unwrap();
+        assert_eq!(&text[..length], b"VS [192.0.2.100]:tcp:80 UP\n");
         let plain = dir.path().join("plain");
         std::fs::write(&plain, "").unwrap();
         write(&[plain.to_string_lossy().into_owned()], "VS");
