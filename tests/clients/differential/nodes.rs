@@ -201,8 +201,9 @@ impl<'a> Nodes<'a> {
         } else {
             let file = self.lab.disk(host).join("corosync.conf");
             let corosync = ["corosync", "-f", "-c", file.to_str().unwrap()];
+            let environment = [("PATH", PATH.to_owned())];
             [&["sh", "-c", START_PACEMAKER][..], &corosync]
-                .map(|argv| self.lab.start(host, "daemon", argv, &[]).unwrap())
+                .map(|argv| self.lab.start(host, "daemon", argv, &environment).unwrap())
                 .into()
         };
         self.daemons.insert(host, daemons);
