@@ -172,7 +172,8 @@ enum Outcome {
 struct Report {
     name: String,
     outcome: Outcome,
-    is_failure: bool,
+    /// Why the sequence fails the test, if it does.
+    failure: Option<String>,
     /// The number of steps that were compared.
     steps: usize,
     /// The number of steps in the sequence.
@@ -233,7 +234,7 @@ fn examine(name: &str, sequence: &Sequence, settings: &Settings) -> Report {
     let mut report = Report {
         name: name.to_owned(),
         outcome: Outcome::Broken,
-        is_failure: true,
+        failure: None,
         steps: 0,
         planned_steps: sequence.steps.len(),
         calls: 0,
@@ -244,6 +245,7 @@ fn examine(name: &str, sequence: &Sequence, settings: &Settings) -> Report {
         Ok(runs) => runs,
         Err(error) => {
             report.text = format!("{name}: Broken: {error}\n");
+            report.failure = Some(error);
             return report;
         }
     };
@@ -266,7 +268,8 @@ fn examine(name: &str, sequence: &Sequence, settings: &Settings) -> Report {
         None if runs.len() > 1 => Outcome::Race,
         None => Outcome::Equal,
     };
-    report.is_failure = constant.is_some() || !(open.is_empty() || settings.is_sample);
+    let intermittent = open.first().filter(|_| !settings.is_sample);
+    report.failure = constant.or(intermittent).map(ToString::to_string);
     let cpu = |side: usize| runs.iter().map(|run| run.cpu[side]).sum::<f64>();
     report.text = format!(
         "{name}: {:?}; steps: {}, agent calls: {}, runs: {}, wall time: {} s, \
@@ -362,12 +365,12 @@ fn conclude(reports: &[Report]) {
         reports.len()
     );
     println!("sequences with accepted differences: {accepted:?}");
-    let failed = reports.iter().filter(|report| report.is_failure);
-    let failed: Vec<&str> = failed.map(|report| report.name.as_str()).collect();
+    let failure = |it: &Report| Some(format!("{}: {}", it.name, it.failure.as_ref()?));
+    let failed: Vec<String> = reports.iter().filter_map(failure).collect();
     assert!(
         failed.is_empty(),
         "these sequences failed: {}",
-        failed.join(", ")
+        failed.join("\n")
     );
     assert!(calls > 0, "no agent call was compared");
 }
