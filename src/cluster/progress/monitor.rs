@@ -76,7 +76,7 @@ pub(super) struct OwnRecord {
 }
 
 impl OwnRecord {
-    /// Whether the verdict no longer holds for a leader that a majority gets through to.
+    /// Whether the verdict no longer holds for a leader that can commit.
     fn is_outdated(&self) -> bool {
         self.cause == Degradation::Unreachable || !is_disk_busy(&self.progress)
     }
@@ -135,9 +135,16 @@ impl Monitor {
         let healthy_voters = healthy().filter(|(peer, _)| peer.votes).count();
         let may_hand_over = (self.last_handover).is_none_or(|at| now.since(at) > 3 * timeout_ms);
 
+        let outdated = input.own_record.filter(OwnRecord::is_outdated);
+        let mut effects = Vec::from_iter(outdated.map(|it| Effect::Record(it.id, None)));
+
         // If too few nodes get through to this leader, the fault is not theirs.
         if 2 * (healthy_voters + 1) <= other_voters + 1 {
             self.excluded.clear();
+            // Only a two-node survivor can commit without hearing another voter.
+            if !verdicts.iter().any(|(peer, _)| peer.votes) {
+                return effects;
+            }
             let is_blocked = verdicts.iter().any(|(_, it)| it.blocks_recovery);
             let mut candidates = verdicts.iter().map(|(peer, _)| peer);
             let successor = candidates.find(|peer| peer.may_lead && !has_busy_disk(peer));
@@ -158,8 +165,6 @@ impl Monitor {
 
         let mut successor = healthy().map(|(peer, _)| peer).find(|it| it.may_lead);
         successor.take_if(|_| !may_hand_over);
-        let outdated = input.own_record.filter(OwnRecord::is_outdated);
-        let mut effects = Vec::from_iter(outdated.map(|it| Effect::Record(it.id, None)));
         self.excluded
             .retain(|id| input.peers.iter().any(|peer| peer.id == *id));
         for (peer, verdict) in &verdicts {

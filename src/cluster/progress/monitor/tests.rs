@@ -239,3 +239,15 @@ fn new_leader_withdraws_an_outdated_verdict_on_itself() {
         assert_eq!(w.input.own_record.is_some(), stays, "{cause:?}");
     }
 }
+
+#[test]
+fn two_node_survivor_withdraws_the_verdict_on_itself() {
+    let mut w = World::new(2);
+    w.input.own_record = Some(OwnRecord {
+        id: LEADER,
+        cause: Degradation::Unreachable,
+        progress: Progress::default(),
+    });
+    w.run(1, |peer, _| peer.progress = None);
+    assert!(w.input.own_record.is_none());
+}
