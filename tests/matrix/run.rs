@@ -388,7 +388,9 @@ impl<'a> CellRun<'a> {
         );
         // A preference would move the services back, which is no fault but looks like one.
         self.require("host1", "systole crm -F -w configure delete home home-db");
-        self.usual_findings = self.doctor("host1").expect("crm doctor failed");
+        self.usual_findings = self
+            .doctor("host1", SETUP_LIMIT_S)
+            .expect("crm doctor failed");
         self.tick();
         self.original = self.ledger.live_runs(boot_us()).cloned().collect();
         self.original.retain(|run| run.service != "long");
@@ -695,8 +697,8 @@ impl<'a> CellRun<'a> {
     }
 
     /// Returns the warnings and dangers of `crm doctor`, or `None` if it fails.
-    fn doctor(&self, host: &str) -> Option<BTreeSet<String>> {
-        let output = self.hosts.shell(host, 30, "systole crm doctor --json");
+    fn doctor(&self, host: &str, limit_s: u64) -> Option<BTreeSet<String>> {
+        let output = self.hosts.shell(host, limit_s, "systole crm doctor --json");
         let findings: Vec<serde_json::Value> = serde_json::from_str(&output.out).ok()?;
         let serious = findings.iter().filter(|it| it["severity"] != "note");
         Some(
@@ -707,8 +709,8 @@ impl<'a> CellRun<'a> {
     }
 
     fn doctor_warns(&self) -> bool {
-        let findings = self.doctor(&self.console());
-        findings.is_none_or(|it| !it.is_subset(&self.usual_findings))
+        let findings = self.doctor(&self.console(), REPORT_LIMIT_S);
+        findings.is_some_and(|it| !it.is_subset(&self.usual_findings))
     }
 
     /// Returns `crm status`, or `None` if it fails.
