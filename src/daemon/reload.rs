@@ -94,7 +94,7 @@ pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
     loop {
         await_safe_request(&mut requests, &program, &paths).await;
         let Some(member) = &member else { break };
-        match crate::progress::check_restart(&member.raft, &member.presence).await {
+        match crate::progress::check_restart(&member.raft, &member.presence, &paths).await {
             Ok(()) => break,
             Err(error) => tracing::error!(
                 %error,

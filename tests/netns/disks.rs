@@ -6,10 +6,11 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
 use systole::clock::boot_us;
 use systole::demo::disk_freezer::StallTiming;
 
-use crate::cluster::{Stage, on_file_systems};
+use crate::cluster::{Stage, on_file_systems, on_stage_of};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -31,6 +32,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
         "disks::failed_disks_of_idle_nodes_are_reported",
         failed_disks_of_idle_nodes_are_reported,
+    ),
+    (
+        "disks::reload_is_refused_while_files_are_missing_or_replaced",
+        reload_is_refused_while_files_are_missing_or_replaced,
     ),
 ];
 
@@ -222,4 +227,41 @@ fn killed_lab_leaves_no_loop_devices() {
         );
         thread::sleep(Duration::from_millis(50));
     }
+}
+
+fn reload_is_refused_while_files_are_missing_or_replaced() {
+    on_stage_of(3, false, |stage| {
+        let active = stage.active();
+        let log = || fs::read_to_string(stage.lab.log(&active, "daemon")).unwrap();
+        // Returns what the daemon logs until it has refused or begun the reload.
+        let reload = || {
+            let start = log().len();
+            stage.cluster.signal_daemon(&active, Signal::USR2).unwrap();
+            let is_decided = || {
+                let new = log().split_off(start);
+                new.contains("refusing to reload") || new.contains("restarting the daemon")
+            };
+            let waited = stage.cluster.wait("the decision", 60_000, is_decided);
+            waited.unwrap();
+            log().split_off(start)
+        };
+        for (file, replacement) in [
+            ("raft.redb", "true"),
+            ("raft.redb", "cp aside raft.redb"),
+            ("node.toml", "true"),
+            ("ca.pem", "true"),
+            ("node.pem", "echo damaged > node.pem"),
+        ] {
+            let damage = format!("cd $1 && mv {file} aside && {replacement}");
+            sh(stage, &active, &damage);
+            let logged = reload();
+            let names_file = |line: &str| line.contains("refusing") && line.contains(file);
+            assert!(logged.lines().any(names_file), "{damage}: {logged}");
+            stage.cluster.check_daemons().unwrap();
+            assert_eq!(stage.active(), active);
+            sh(stage, &active, &format!("cd $1 && mv aside {file}"));
+        }
+        let logged = reload();
+        assert!(logged.contains("restarting the daemon"), "{logged}");
+    });
 }

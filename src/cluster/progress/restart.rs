@@ -3,26 +3,47 @@
 
 use std::time::Duration;
 
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 use super::driver::{REPORT_LIFETIME_MS, TEST_TIMEOUT};
 use crate::clock::Mono;
 use crate::presence;
 use crate::raft::{Raft, STALLED_DISK_MS, TwoNodePhase};
+use crate::rpc::{self, Keyring, NodeConfig, Paths};
 
 /// Interval between two tests of a connection, which may be in the middle of reconnecting.
 const RETEST_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Checks that the next daemon could open the store and record its probes.
+/// Opens the files without which a daemon does not start. Blocks on the disk.
+fn check_files(raft: &Raft, paths: &Paths) -> Result<(), String> {
+    raft.check_store_files().map_err(|e| e.to_string())?;
+    // Without this test, the error would advise initializing the node.
+    let file = paths.config();
+    (file.metadata()).map_err(|e| format!("failed to read {}: {e}", file.display()))?;
+    let describe = |e: rpc::Error| e.to_string();
+    let config = NodeConfig::load(paths).map_err(describe)?;
+    Keyring::load(paths, config.cluster, config.node).map_err(describe)?;
+    Ok(())
+}
+
+/// Checks that the next daemon could open its files and record its probes.
 ///
 /// # Errors
 /// What would prevent that.
-pub async fn check_restart(raft: &Raft, presence: &presence::Handle) -> Result<(), String> {
+pub async fn check_restart(
+    raft: &Raft,
+    presence: &presence::Handle,
+    paths: &Paths,
+) -> Result<(), String> {
+    let stalled = || "the disk of the data directory is stalled".to_owned();
     if raft.disk_failure().is_some() || !raft.test_disk(TEST_TIMEOUT).await {
-        let stalled = || "the disk of the data directory is stalled".into();
         return Err(raft.disk_failure().unwrap_or_else(stalled));
     }
+    let (node, paths) = (raft.clone(), paths.clone());
+    let files = spawn_blocking(move || check_files(&node, &paths));
+    let checked = timeout(TEST_TIMEOUT, files).await.map_err(|_| stalled())?;
+    checked.map_err(|e| e.to_string())??;
     // A restart would delay the fencing, and nothing would be monitored until it succeeds.
     let has_lost_peer = raft.two_node().is_some_and(|it| match it.phase {
         TwoNodePhase::Together => it.silent_ms >= REPORT_LIFETIME_MS,

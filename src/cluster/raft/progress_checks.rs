@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::handle::{Inner, Raft};
+use super::types::Error;
 use crate::clock::Mono;
 use crate::progress_wire::Fetch;
 use crate::terms::NodeId;
@@ -47,6 +48,11 @@ impl Raft {
     pub(crate) async fn test_disk(&self, limit: Duration) -> bool {
         let write = self.inner.store.write_wait(super::store::Write::Committed);
         matches!(timeout(limit, write).await, Ok(Ok(())))
+    }
+
+    /// Checks that the next daemon would open the store that this one writes. Blocks on the disk.
+    pub(crate) fn check_store_files(&self) -> Result<(), Error> {
+        self.inner.store.check_reopen()
     }
 
     /// Returns the index of the last entry in this node's log.

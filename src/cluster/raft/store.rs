@@ -196,6 +196,7 @@ impl Store {
         }
         let tail = Box::new(open_tail(dir)?);
         let (store, contents, writer) = Self::assemble(path.clone(), loaded, tail)?;
+        store.health().record_opened(&path);
         let thread = std::thread::Builder::new()
             .name("raft-store".into())
             .spawn(move || writer.run())
@@ -286,6 +287,20 @@ impl Store {
     /// Returns whether writes complete.
     pub(super) fn health(&self) -> &StoreHealth {
         &self.inner.health
+    }
+
+    /// Checks that the next process would find these files and could write to them. Writes prove
+    /// neither: they still succeed after the files were deleted, replaced or hidden by a mount.
+    pub(super) fn check_reopen(&self) -> Result<(), Error> {
+        let path = &self.inner.path;
+        let file = OpenOptions::new().read(true).write(true).open(path);
+        let found = file.and_then(|it| it.metadata());
+        let found = found.map_err(|e| disk_error("open", path, &e))?;
+        if self.health().writes_to_another_file(&found) {
+            let detail = "it was replaced, or hidden by a mount, after this daemon opened it";
+            return Err(disk_error("reopen", path, &detail));
+        }
+        open_tail(path.parent().unwrap_or(path)).map(drop)
     }
 
     /// Queues a write. `done` is called once it is durable, in submission order.
@@ -555,6 +570,7 @@ impl Writer {
         self.tail = Box::new(open_tail(self.path.parent().unwrap_or(&self.path))?);
         (self.commit_number, self.encoding) = (loaded.commit_number, loaded.encoding);
         self.reserve = SpaceReserve::new(&self.path);
+        self.health.record_opened(&self.path);
         *self.db.lock().expect("no panic while held") = Some(Arc::new(loaded.db));
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! Whether the store's writes complete. A write that the disk rejects is retried until it succeeds,
 //! so Raft sees a full or read-only disk as a stalled one, and the daemon keeps running.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -29,6 +30,8 @@ struct HealthState {
     /// The error of the write that is being retried.
     failure: Option<String>,
     is_closing: bool,
+    /// Device and inode of the open database.
+    open_file: Option<(u64, u64)>,
 }
 
 impl StoreHealth {
@@ -73,6 +76,17 @@ impl StoreHealth {
     /// Sets the error of the write that is being retried. Returns the previous one.
     pub(super) fn set_failure(&self, failure: Option<String>) -> Option<String> {
         std::mem::replace(&mut self.state().failure, failure)
+    }
+
+    /// Records which file the store has just opened at `path`.
+    pub(super) fn record_opened(&self, path: &Path) {
+        let file = path.metadata().ok();
+        self.state().open_file = file.map(|it| (it.dev(), it.ino()));
+    }
+
+    /// Returns whether the store writes to another file than this one.
+    pub(super) fn writes_to_another_file(&self, file: &Metadata) -> bool {
+        (self.state().open_file).is_some_and(|it| it != (file.dev(), file.ino()))
     }
 
     /// Waits before the next attempt. Returns false as soon as retries are stopped.
