@@ -40,8 +40,8 @@ fn run(function: &str, policy_status: Option<u8>, failing: &str) -> (Vec<String>
 }
 
 const UPGRADE: [&str; 4] = [
-    "kill --kill-who=main --signal=USR2 systole.service",
-    "kill --kill-who=main --signal=USR2 systole-remote.service",
+    "reload systole.service",
+    "reload systole-remote.service",
     "reload systole-pair.service",
     "try-restart systole-web.service",
 ];
@@ -60,11 +60,19 @@ fn units_change_state_only_if_the_policy_permits_it() {
 
 #[test]
 fn a_failed_restart_does_not_abort_the_upgrade() {
-    for failing in ["kill", "reload", "try-restart"] {
+    for failing in ["reload", "try-restart"] {
         let (commands, errors) = run("restart_units", None, failing);
         assert_eq!(commands, UPGRADE);
         assert!(errors.contains(".service"), "{errors}");
     }
+}
+
+#[test]
+fn a_unit_without_a_reload_command_is_signalled() {
+    let script = "systemctl() { case $* in *CanReload*) echo no ;; *) echo \"$*\" ;; esac; }\n\
+                  reload_daemon systole.service";
+    let signal = "kill --kill-who=main --signal=USR2 systole.service";
+    assert_eq!(run(script, None, "none").0, [signal]);
 }
 
 #[test]
