@@ -85,6 +85,9 @@ fn reboot(cluster: &Cluster) {
 fn upgrade(cluster: &Cluster) {
     database(cluster);
     let host = cluster.host_of("db", HOSTS[0]);
+    // If no earlier test has configured the database, it is still starting.
+    answers(cluster, &host);
+    cluster.settle();
     let pids = "systemctl show -p MainPID --value systole postgresql@15-main";
     let before = cluster.run(&host, pids);
     let ping = cluster.ping(ADDRESS);
