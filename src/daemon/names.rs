@@ -49,7 +49,8 @@ pub(super) async fn await_rename(
             }
         }
     }
-    while let Err(error) = crate::progress::check_restart(&raft, &presence, &paths).await {
+    let files = || crate::settings::node_files_check(paths.clone());
+    while let Err(error) = crate::progress::check_restart(&raft, &presence, files()).await {
         tracing::error!(%error, "this node keeps its old name until a new daemon could rejoin: {error}");
         tokio::time::sleep(RETRY_DELAY).await;
     }

@@ -94,7 +94,8 @@ pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
     loop {
         await_safe_request(&mut requests, &program, &paths).await;
         let Some(member) = &member else { break };
-        match crate::progress::check_restart(&member.raft, &member.presence, &paths).await {
+        let files = settings::node_files_check(paths.clone());
+        match crate::progress::check_restart(&member.raft, &member.presence, files).await {
             Ok(()) => break,
             Err(error) => tracing::error!(
                 %error,

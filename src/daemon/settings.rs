@@ -57,6 +57,18 @@ pub(super) fn inspect(paths: &Paths) -> Option<String> {
     problem
 }
 
+/// Returns a check that `node.toml` and the certificates can be loaded. It blocks on the disk.
+pub(super) fn node_files_check(paths: Paths) -> impl FnOnce() -> Result<(), String> {
+    move || {
+        // Without this test, the error would advise initializing the node.
+        let file = paths.config();
+        (file.metadata()).map_err(|e| format!("failed to read {}: {e}", file.display()))?;
+        let config = rpc::NodeConfig::load(&paths).map_err(|e| e.to_string())?;
+        rpc::Keyring::load(&paths, config.cluster, config.node).map_err(|e| e.to_string())?;
+        Ok(())
+    }
+}
+
 /// Returns the result of the last [`inspect`].
 pub(super) fn last_problem() -> Option<String> {
     PROBLEM.lock().expect("lock is not poisoned").clone()

@@ -10,38 +10,29 @@ use super::driver::{REPORT_LIFETIME_MS, TEST_TIMEOUT};
 use crate::clock::Mono;
 use crate::presence;
 use crate::raft::{Raft, STALLED_DISK_MS, TwoNodePhase};
-use crate::rpc::{self, Keyring, NodeConfig, Paths};
 
 /// Interval between two tests of a connection, which may be in the middle of reconnecting.
 const RETEST_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Opens the files without which a daemon does not start. Blocks on the disk.
-fn check_files(raft: &Raft, paths: &Paths) -> Result<(), String> {
-    raft.check_store_files().map_err(|e| e.to_string())?;
-    // Without this test, the error would advise initializing the node.
-    let file = paths.config();
-    (file.metadata()).map_err(|e| format!("failed to read {}: {e}", file.display()))?;
-    let describe = |e: rpc::Error| e.to_string();
-    let config = NodeConfig::load(paths).map_err(describe)?;
-    Keyring::load(paths, config.cluster, config.node).map_err(describe)?;
-    Ok(())
-}
-
-/// Checks that the next daemon could open its files and record its probes.
+/// Checks that the next daemon could open the store and record its probes. `check_other_files`
+/// may block on the disk.
 ///
 /// # Errors
 /// What would prevent that.
 pub async fn check_restart(
     raft: &Raft,
     presence: &presence::Handle,
-    paths: &Paths,
+    check_other_files: impl FnOnce() -> Result<(), String> + Send + 'static,
 ) -> Result<(), String> {
     let stalled = || "the disk of the data directory is stalled".to_owned();
     if raft.disk_failure().is_some() || !raft.test_disk(TEST_TIMEOUT).await {
         return Err(raft.disk_failure().unwrap_or_else(stalled));
     }
-    let (node, paths) = (raft.clone(), paths.clone());
-    let files = spawn_blocking(move || check_files(&node, &paths));
+    let node = raft.clone();
+    let files = spawn_blocking(move || {
+        node.check_store_files().map_err(|e| e.to_string())?;
+        check_other_files()
+    });
     let checked = timeout(TEST_TIMEOUT, files).await.map_err(|_| stalled())?;
     checked.map_err(|e| e.to_string())??;
     // A restart would delay the fencing, and nothing would be monitored until it succeeds.
