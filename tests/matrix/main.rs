@@ -24,7 +24,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::{env, fs};
+use std::{env, fs, io};
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
@@ -44,6 +44,7 @@ mod known;
 mod ledger;
 mod pair;
 mod plan;
+mod restart;
 mod run;
 mod situation;
 mod verdict;
@@ -104,12 +105,17 @@ fn outside() -> ExitCode {
     let seed = env::var("SYSTOLE_MATRIX_SEED").map_or(DEFAULT_SEED, |it| {
         it.parse().expect("SYSTOLE_MATRIX_SEED must be a number")
     });
+    let matrix = Arc::new(Matrix::default());
     let mut trials = Vec::new();
     let (cells, generated) = match arguments.filter.as_deref().and_then(Cell::parse) {
         Some(cell) => (vec![cell], 1),
         None => {
             let list = plan::covering(seed);
             trials = self_tests(list.clone());
+            let matrix = Arc::clone(&matrix);
+            trials.push(Trial::ignorable_test(restart::NAME, move || {
+                matrix.run_restart_test()
+            }));
             let generated = list.len() + pair::cells().len();
             match env::var("SYSTOLE_MATRIX").as_deref() {
                 Ok("all") => ([list, pair::cells()].concat(), generated),
@@ -117,7 +123,6 @@ fn outside() -> ExitCode {
             }
         }
     };
-    let matrix = Arc::new(Matrix::default());
     trials.extend(cells.into_iter().map(|cell| {
         let matrix = Arc::clone(&matrix);
         Trial::ignorable_test(cell.to_string(), move || matrix.run(cell))
@@ -180,6 +185,12 @@ fn unmet_requirement() -> Option<String> {
     (!has_namespaces).then(|| "namespaces".to_owned())
 }
 
+fn ignore_if_unsupported() -> Option<Completion> {
+    let why = format!("the failure matrix needs {}", unmet_requirement()?);
+    fixtures::require(false, &why);
+    Some(Completion::ignored_with(why))
+}
+
 impl Matrix {
     fn image(&self) -> PathBuf {
         let work = self.work.get_or_init(|| {
@@ -197,16 +208,29 @@ impl Matrix {
         work.path().join("image")
     }
 
-    fn run(&self, cell: Cell) -> Result<Completion, Failed> {
-        if let Some(missing) = unmet_requirement() {
-            let why = format!("the failure matrix needs {missing}");
-            fixtures::require(false, &why);
-            return Ok(Completion::ignored_with(why));
-        }
+    /// Runs a test in a child process. Returns whether it completed, and its output.
+    fn run_child(&self, name: &str) -> io::Result<(bool, String)> {
         let mut child = Command::new(env::current_exe()?);
-        child.env(CELL, cell.to_string()).env(IMAGE, self.image());
-        let output = child.output()?;
+        let output = child.env(CELL, name).env(IMAGE, self.image()).output()?;
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        Ok((output.status.success(), text))
+    }
+
+    fn run_restart_test(&self) -> Result<Completion, Failed> {
+        if let Some(ignored) = ignore_if_unsupported() {
+            return Ok(ignored);
+        }
+        match self.run_child(restart::NAME)? {
+            (true, _) => Ok(Completion::Completed),
+            (false, text) => Err(text.into()),
+        }
+    }
+
+    fn run(&self, cell: Cell) -> Result<Completion, Failed> {
+        if let Some(ignored) = ignore_if_unsupported() {
+            return Ok(ignored);
+        }
+        let (has_completed, text) = self.run_child(&cell.to_string())?;
         let known = known::faults_of(&cell);
         let mut tally = self.tally.lock().unwrap();
         tally.cells += 1;
@@ -223,7 +247,7 @@ impl Matrix {
                 None => tally.new_faults.push(format!("{cell}: {violation}")),
             }
         }
-        if !output.status.success() {
+        if !has_completed {
             tally
                 .new_faults
                 .push(format!("{cell}: the cell did not complete"));
@@ -246,8 +270,13 @@ fn inside(name: &str) -> ExitCode {
     if let NamespaceSide::Outside(code) = enter_namespaces().unwrap() {
         return ExitCode::from(code);
     }
+    let image = PathBuf::from(env::var_os(IMAGE).unwrap());
+    if name == restart::NAME {
+        restart::run(&Hosts::new(1, &image));
+        return ExitCode::SUCCESS;
+    }
     let cell = Cell::parse(name).unwrap();
-    let hosts = Hosts::new(cell.hosts(), Path::new(&env::var_os(IMAGE).unwrap()));
+    let hosts = Hosts::new(cell.hosts(), &image);
     let result = catch_unwind(AssertUnwindSafe(|| match cell.topology {
         cell::Topology::Pair => pair::run(&hosts, cell),
         _ => run::CellRun::run(&hosts, cell),
