@@ -92,7 +92,8 @@ enum Command {
     /// Check this node's settings files, as a reload does
     #[command(after_help = "Examples:\n  systole check-settings\n  \
         systole check-settings systole.toml.new\n\n\
-        The exit code is 78 if a setting is invalid. An unknown key only causes a warning.")]
+        The exit code is 78 if a setting is invalid, or the store or a certificate is missing.\n\
+        An unknown key only causes a warning.")]
     CheckSettings(systole_daemon::CheckSettingsArgs),
     /// Change the addresses of this node while its daemon is stopped
     #[command(after_help = "Example:\n  systole set-address 192.0.2.23")]

@@ -93,9 +93,14 @@ pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
     let program = next_binary();
     loop {
         await_safe_request(&mut requests, &program, &paths).await;
-        let Some(member) = &member else { break };
         let files = settings::node_files_check(paths.clone());
-        match crate::progress::check_restart(&member.raft, &member.presence, files).await {
+        let checked = match &member {
+            Some(it) => crate::progress::check_restart(&it.raft, &it.presence, files).await,
+            None => {
+                (tokio::task::spawn_blocking(files).await).unwrap_or_else(|e| Err(e.to_string()))
+            }
+        };
+        match checked {
             Ok(()) => break,
             Err(error) => tracing::error!(
                 %error,

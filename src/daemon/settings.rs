@@ -1,5 +1,6 @@
 //! `systole check-settings`, and the daemon's knowledge of mistakes in its settings files.
 
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -11,6 +12,7 @@ use crate::rpc::{self, Paths};
 use crate::terms::CrmExit;
 
 const COMMAND: &str = "check-settings";
+const STORE_FILE: &str = "raft.redb";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The result of the last inspection, so that a status request reads no file.
@@ -32,8 +34,22 @@ pub fn check_settings(args: &CheckSettingsArgs) -> ExitCode {
         let paths = Paths::from_dir_or_env(args.dir.as_deref());
         let warnings = rpc::check_settings(&paths, args.file.as_deref());
         let warnings = warnings.map_err(|e| (CrmExit::CONFIG, rpc_failure(e).1))?;
+        if args.file.is_none() && is_node(&paths) {
+            check_node_files(&paths).map_err(|why| {
+                let text = format!(
+                    "a new daemon could not start: {why}\nrestore the file, or stop this node, \
+                     remove it from the cluster and join again"
+                );
+                (CrmExit::CONFIG, text)
+            })?;
+        }
         Ok(warnings.join("\n"))
     })
+}
+
+/// Returns a closure that runs [`check_node_files`], for another thread.
+pub(super) fn node_files_check(paths: Paths) -> impl FnOnce() -> Result<(), String> {
+    move || check_node_files(&paths)
 }
 
 /// Returns the paths of the node whose agents are installed in `own_agents`.
@@ -57,16 +73,28 @@ pub(super) fn inspect(paths: &Paths) -> Option<String> {
     problem
 }
 
-/// Returns a check that `node.toml` and the certificates can be loaded. It blocks on the disk.
-pub(super) fn node_files_check(paths: Paths) -> impl FnOnce() -> Result<(), String> {
-    move || {
-        // Without this test, the error would advise initializing the node.
-        let file = paths.config();
-        (file.metadata()).map_err(|e| format!("failed to read {}: {e}", file.display()))?;
-        let config = rpc::NodeConfig::load(&paths).map_err(|e| e.to_string())?;
-        rpc::Keyring::load(&paths, config.cluster, config.node).map_err(|e| e.to_string())?;
-        Ok(())
-    }
+/// Whether this machine has joined a cluster. A running daemon shows that after its files are gone.
+fn is_node(paths: &Paths) -> bool {
+    paths.config().exists()
+        || rpc::RemoteConfig::exists(paths)
+        || UnixStream::connect(&paths.socket).is_ok()
+}
+
+/// Checks that a member's or remote node's identity and certificates load, and that a member has a
+/// store. Blocks on the disk.
+fn check_node_files(paths: &Paths) -> Result<(), String> {
+    let loaded = if paths.config().exists() {
+        let store = paths.data.join(STORE_FILE);
+        (store.metadata()).map_err(|e| format!("failed to read {}: {e}", store.display()))?;
+        rpc::NodeConfig::load(paths)
+            .and_then(|it| rpc::Keyring::load(paths, it.cluster, it.node).map(drop))
+    } else if rpc::RemoteConfig::exists(paths) {
+        rpc::RemoteConfig::load(paths).and_then(|it| rpc::RemoteKeys::load(paths, &it).map(drop))
+    } else {
+        let dir = paths.data.display();
+        return Err(format!("{dir} has neither node.toml nor remote.toml"));
+    };
+    loaded.map_err(|e| e.to_string())
 }
 
 /// Returns the result of the last [`inspect`].

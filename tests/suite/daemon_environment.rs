@@ -6,6 +6,7 @@
 )]
 
 use std::io::Write as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -78,6 +79,42 @@ fn invalid_settings_refuse_a_reload_and_survive_a_crash() {
     wait("the report ends", || !is_reported(&node));
     request_reload(&node);
     await_reload(&mut node);
+}
+
+/// Moves each file aside in turn, and requires that `check-settings` names it.
+fn assert_files_are_required(home: &Path, files: &[&str]) {
+    let check = || {
+        let mut command = Command::new(SYSTOLE);
+        command.args(["check-settings", "--dir"]).arg(home);
+        command.output().unwrap()
+    };
+    let aside = home.join("aside");
+    for name in files {
+        std::fs::rename(home.join(name), &aside).unwrap();
+        let output = check();
+        std::fs::rename(&aside, home.join(name)).unwrap();
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(78), "{name}: {message}");
+        assert!(message.contains(name), "{name}: {message}");
+    }
+    let output = check();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn check_settings_requires_the_files_of_a_member_or_remote_node() {
+    let node = Node::start();
+    let files = ["node.toml", "raft.redb", "ca.pem", "node.pem"];
+    assert_files_are_required(&node.home(), &files);
+
+    // A machine that has not joined needs no files.
+    let remote = tempfile::tempdir().unwrap();
+    assert_files_are_required(remote.path(), &[]);
+    let token = node.ok("token --remote far");
+    let token = token.split_whitespace().last().unwrap();
+    let dir = remote.path().display();
+    node.ok(&format!("remote join --dir {dir} {token}"));
+    assert_files_are_required(remote.path(), &["remote.pem", "ca.pem"]);
 }
 
 #[test]
