@@ -161,30 +161,44 @@ const MAX_ETXTBSY_RETRIES: usize = 20;
 const KILL_WAIT: Duration = Duration::from_secs(5);
 /// Runs a program until it exits, times out, or `stop` completes.
 pub async fn run(spec: ProcessSpec, stop: impl Future<Output = ()>) -> ProcessOutput {
-    supervise(spec, tokio::time::sleep, None, stop).await
+    supervise(spec, tokio::time::sleep, None, None, stop).await
+}
+
+/// Like [`run`], for work that another host can do instead: waits at most `limit` for this host to
+/// have the descriptors, memory or PIDs for a process.
+#[doc(hidden)]
+pub async fn run_with_spawn_limit(
+    spec: ProcessSpec,
+    limit: Duration,
+    stop: impl Future<Output = ()>,
+) -> ProcessOutput {
+    supervise(spec, tokio::time::sleep, None, Some(limit), stop).await
 }
 
 /// Like [`run`], for a resource action: a stall of this process does not use up the timeout. The
 /// agent may have been paused too, or have waited for a tool's response or for room in a pipe.
 pub async fn run_action(spec: ProcessSpec, stop: impl Future<Output = ()>) -> ProcessOutput {
-    supervise(spec, sleep_excluding_stalls, None, stop).await
+    supervise(spec, sleep_excluding_stalls, None, None, stop).await
 }
 
 /// Runs a program whose timeout is measured by `timer`. With `grace`, a timeout sends SIGTERM to the
-/// group, and SIGKILL that much later.
+/// group, and SIGKILL that much later. `spawn_limit` shortens the wait for [`spawn_with_retry`].
 async fn supervise<T: Future<Output = ()>>(
     mut spec: ProcessSpec,
     timer: impl FnOnce(Duration) -> T,
     mut grace: Option<Duration>,
+    spawn_limit: Option<Duration>,
     stop: impl Future<Output = ()>,
 ) -> ProcessOutput {
     let started = Instant::now();
     let program = spec.program.clone();
     let is_launched = launcher::wrap(&mut spec);
+    let timeout = spec.timeout.unwrap_or_default();
+    let spawn_limit = spawn_limit.map_or(timeout, |it| it.min(timeout));
     tokio::pin!(stop);
     let spawned = tokio::select! {
         biased;
-        spawned = spawn_with_retry(spec.timeout.unwrap_or_default(), || spawn(&spec)) => spawned,
+        spawned = spawn_with_retry(spawn_limit, || spawn(&spec)) => spawned,
         () = &mut stop => {
             return ProcessOutput {
                 how: ProcessExit::Stopped,

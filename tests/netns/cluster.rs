@@ -34,6 +34,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "cluster::killed_daemon_causes_no_outage",
         killed_daemon_causes_no_outage,
     ),
+    (
+        "cluster::fencing_passes_over_a_node_without_descriptors",
+        fencing_passes_over_a_node_without_descriptors,
+    ),
     ("cluster::frozen_daemon_is_fenced", frozen_daemon_is_fenced),
     (
         "cluster::guard_stops_the_resources_of_a_frozen_daemon",
@@ -293,6 +297,38 @@ fn crash(stage: &Stage<'_>, active: &str) {
         "stickiness keeps the address where it is"
     );
     stage.never_twice();
+}
+
+fn fencing_passes_over_a_node_without_descriptors() {
+    on_stage(false, |stage| {
+        let (cluster, leader) = (stage.cluster, stage.leader());
+        let mut followers = stage.lab.names();
+        followers.retain(|it| *it != leader);
+        let (active, starved) = (&followers[0], &followers[1]);
+        // The node on which the device is started is the first choice for running it.
+        let placement = format!(
+            "location vip-first vip 1000: {active}\n\
+             location vip-not vip -inf: {starved}\n\
+             location power-first power 1000: {starved}"
+        );
+        cluster.load(&placement).unwrap();
+        let is_placed = || {
+            let device = cluster.crm(&leader, &["resource", "locate", "power"]);
+            device.is_ok_and(|it| it.contains(starved))
+                && stage.prober.active().as_ref() == Some(active)
+        };
+        cluster.wait("the placement", 30_000, is_placed).unwrap();
+        let pid = stage.lab.pid(&cluster.daemon(starved).unwrap()).unwrap();
+        let limit = ["prlimit", "--nofile=3:", "--pid", &pid.to_string()];
+        assert_eq!(cluster.run(starved, &limit).unwrap().code, 0);
+
+        let fault_us = boot_us();
+        stage.lab.crash(active).unwrap();
+        // The fencing timeout is 60 s.
+        assert!(stage.taken_over(fault_us, active) < 40_000.0);
+        stage.fenced_before_takeover(fault_us, active);
+        stage.never_twice();
+    });
 }
 
 fn partitioned_host_is_fenced_before_takeover() {

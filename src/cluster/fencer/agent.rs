@@ -25,6 +25,10 @@ pub struct FenceAgentEnv {
     pub extra_env: Vec<(String, String)>,
 }
 
+/// How long a node that cannot create a process holds up a fencing that others could carry out. It
+/// applies to every action, because a fencing waits for the one that occupies its device.
+const SPAWN_LIMIT: Duration = Duration::from_secs(2);
+
 /// The result and output of an agent run.
 pub type Result = (std::result::Result<i32, Failure>, String);
 
@@ -59,7 +63,7 @@ pub(super) async fn run_until(
         lines.push_str(&format!("{name}={}\n", value.replace(['\n', '\r'], " ")));
     }
     let spec = build_process_spec(agent_env, program.clone(), lines, run.timeout_ms);
-    let process_output = process::run(spec, stop).await;
+    let process_output = process::run_with_spawn_limit(spec, SPAWN_LIMIT, stop).await;
     let combined_output = format!(
         "{}\n{}",
         process_output.stdout.text(),
@@ -232,7 +236,8 @@ pub async fn features(
     let lines = "action=metadata\n".to_owned();
     let mut spec = build_process_spec(agent_env, program.clone(), lines, METADATA_TIMEOUT_MS);
     spec.output_limit = 4 << 20;
-    let process_output = process::run(spec, std::future::pending()).await;
+    let process_output =
+        process::run_with_spawn_limit(spec, SPAWN_LIMIT, std::future::pending()).await;
     match exit_result(&process_output, &program, METADATA_TIMEOUT_MS) {
         Ok(0) => parse_features(&process_output.stdout.text()),
         Ok(code) => Err(format!(

@@ -45,7 +45,7 @@ pub(crate) async fn execute(
     };
     args.extend(words.iter().map(String::as_str));
     (spec.program, spec.args) = ("/bin/sh".into(), args.into_iter().map(Into::into).collect());
-    supervise(spec, sleep_excluding_stalls, Some(GRACE), stop).await
+    supervise(spec, sleep_excluding_stalls, Some(GRACE), None, stop).await
 }
 
 /// Splits a command line. One that begins with a redirection is a common test of a port,
