@@ -86,13 +86,13 @@ fn assert_files_are_required(home: &Path, files: &[&str]) {
     let check = || {
         let mut command = Command::new(SYSTOLE);
         command.args(["check-settings", "--dir"]).arg(home);
-        command.output().unwrap()
+        command.output().expect("the program starts")
     };
     let aside = home.join("aside");
     for name in files {
-        std::fs::rename(home.join(name), &aside).unwrap();
+        std::fs::rename(home.join(name), &aside).expect("the file exists");
         let output = check();
-        std::fs::rename(&aside, home.join(name)).unwrap();
+        std::fs::rename(&aside, home.join(name)).expect("the file was moved aside");
         let message = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(78), "{name}: {message}");
         assert!(message.contains(name), "{name}: {message}");
