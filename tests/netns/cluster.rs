@@ -102,7 +102,12 @@ pub(crate) fn lab_of(hosts: u8, service_network: bool) -> Lab {
 
 /// Runs `play` on three hosts that each have a real file system. Skipped where that is unsupported.
 pub(crate) fn on_file_systems(play: impl FnOnce(&Stage<'_>)) {
-    let lab = lab_on(3, false, Some(std::env::temp_dir()));
+    on_file_systems_of(3, play);
+}
+
+/// Like [`on_file_systems`], with this number of hosts.
+pub(crate) fn on_file_systems_of(hosts: u8, play: impl FnOnce(&Stage<'_>)) {
+    let lab = lab_on(hosts, false, Some(std::env::temp_dir()));
     if let Err(e) = lab.file_systems() {
         return crate::skip(&e.to_string());
     }

@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use systole::clock::boot_us;
 use systole::demo::disk_freezer::StallTiming;
 
-use crate::cluster::{Stage, on_file_systems, on_stage_of};
+use crate::cluster::{Stage, on_file_systems, on_file_systems_of, on_stage_of};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -32,6 +32,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
         "disks::failed_disks_of_idle_nodes_are_reported",
         failed_disks_of_idle_nodes_are_reported,
+    ),
+    (
+        "disks::stalled_disk_of_an_idle_sole_node_is_reported",
+        stalled_disk_of_an_idle_sole_node_is_reported,
     ),
     (
         "disks::reload_is_refused_while_files_are_missing_or_replaced",
@@ -129,6 +133,28 @@ fn failed_disks_of_idle_nodes_are_reported() {
             .wait("the report", 90_000, is_reported)
             .unwrap();
         assert_eq!(stage.active(), active);
+    });
+}
+
+/// No peer can record the stall in the CIB, and no log entry waits for the disk.
+fn stalled_disk_of_an_idle_sole_node_is_reported() {
+    on_file_systems_of(1, |stage| {
+        stage.cluster.await_level(60_000).unwrap();
+        let host = stage.active();
+        let crm = |words: &[&str]| stage.cluster.crm(&host, words);
+        let await_status = |is_stalled: bool| {
+            let is_shown = || crm(&["status"]).is_ok_and(|it| it.contains("DISK") == is_stalled);
+            stage.cluster.wait("the report", 60_000, is_shown).unwrap();
+        };
+        crm(&["cluster", "wait", "60"]).unwrap();
+        await_status(false);
+        let (hosts, stall) = (stage.lab.names(), StallTiming::once(600_000));
+        stage.lab.stall_disks(&hosts, stall).unwrap();
+        await_status(true);
+        assert_eq!(stage.active(), host);
+        stage.lab.resume_disk(&host);
+        await_status(false);
+        assert_eq!(stage.active(), host);
     });
 }
 

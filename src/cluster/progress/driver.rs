@@ -135,11 +135,11 @@ impl Driver {
         }
     }
 
-    /// An idle cluster writes nothing, so a failed disk would show only during the next failover.
+    /// An idle cluster writes nothing, so a failed disk would show only during the next recovery.
     async fn test_idle_disk(&self) {
         loop {
             sleep(DISK_TEST_INTERVAL).await;
-            if self.raft.local().members.len() > 1 && self.raft.store_stalled_ms() == 0 {
+            if self.raft.store_stalled_ms() == 0 {
                 // The write stays queued after its timeout.
                 self.raft.test_disk(Duration::ZERO).await;
             }

@@ -237,7 +237,9 @@ impl Raft {
     /// Returns how long disk writes have been pending without progress, in milliseconds; 0 when
     /// idle.
     pub fn disk_busy_ms(&self) -> u64 {
-        self.inner.log.disk_progress().stalled_ms(Mono::now())
+        // An idle node appends nothing to its log: only the store sees its test writes.
+        let log_ms = self.inner.log.disk_progress().stalled_ms(Mono::now());
+        log_ms.max(self.store_stalled_ms())
     }
 
     /// Returns how long the recent writes to the log took, in milliseconds.
