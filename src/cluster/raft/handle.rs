@@ -699,15 +699,6 @@ impl Inner {
         }
     }
 
-    /// Returns the index that a reader must have applied, or `None` if this node is not the leader.
-    async fn read_index(&self) -> Option<u64> {
-        if self.has_resigned() {
-            return None;
-        }
-        let (read, _) = self.core().get_read_log_id().await.ok()?;
-        Some(read.map_or(0, |id| id.index))
-    }
-
     /// Handles a decoded peer message. `size` is the size of the whole message in bytes.
     async fn handle_message(
         self: &Arc<Self>,

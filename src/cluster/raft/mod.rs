@@ -41,6 +41,7 @@ mod override_marker;
 mod ownership;
 mod progress_checks;
 mod quorum_override;
+mod reads;
 mod records;
 mod replica;
 mod runtime;

@@ -23,7 +23,7 @@ use crate::progress_wire::{Fetch, Fetched, Snapshot};
 use crate::terms::{NodeId, Term};
 
 /// A store that has made no progress for this long counts as stalled.
-const STALL_MS: u64 = 1_000;
+pub(super) const STALL_MS: u64 = 1_000;
 /// After this long, a stalled node rejects Raft messages instead of queueing them without limit.
 const REJECT_AFTER_MS: u64 = 30_000;
 /// Delay of such a rejection, because the leader repeats its message at once.

@@ -102,6 +102,26 @@ async fn failing_disk_counts_toward_no_majority_and_does_not_block_a_shutdown() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sole_voter_reads_what_is_committed_while_a_write_waits_for_its_disk() {
+    let cluster = Cluster::bootstrap().await;
+    let node = cluster.node(cluster.wait_leader().await);
+    write(&node, set("count", "0")).await;
+    set_failing(&node, true);
+    let read = async {
+        let has_failed = || node.disk_failure().is_some();
+        cluster.wait_until("the failure", has_failed).await;
+        let read = node.barrier().await;
+        let seen = value(&node, "count");
+        set_failing(&node, false);
+        read.map(|_| seen)
+    };
+    let ((), seen) = tokio::join!(write(&node, count()), read);
+    assert_eq!(seen.expect("it reads"), Some("0".into()));
+    node.barrier().await.expect("it reads again");
+    assert_eq!(value(&node, "count"), Some("1".into()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_with_a_failing_disk_catches_up_from_a_snapshot() {
     let cluster = level_3_cluster().await;
     let leader = cluster.node(cluster.wait_leader().await);
