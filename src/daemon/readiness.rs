@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::cib::{Cib, status::node_state::NodeState};
 use crate::raft::{Level, Member, State};
+use crate::rpc::DISK_HANGS_MS;
 use crate::service::Service;
 use crate::xml::{self, Element, Limits};
 use crate::{clock, diagnostics, fencer, incidents, lifecycle};
@@ -213,6 +214,10 @@ pub(super) async fn handle_request(
             contacts_devices,
         } = request
         else {
+            // Recording the result might wait for that disk.
+            if service.raft.disk_busy_ms() > DISK_HANGS_MS {
+                return Err("its disk is stalled".into());
+            }
             let _checking = CHECKING.lock().await;
             let state = service.raft.barrier().await.map_err(|e| e.to_string())?;
             let recorded = readiness::faults_of_node(&state.cib, service.me);

@@ -151,6 +151,14 @@ fn stalled_disk_of_an_idle_sole_node_is_reported() {
         let (hosts, stall) = (stage.lab.names(), StallTiming::once(600_000));
         stage.lab.stall_disks(&hosts, stall).unwrap();
         await_status(true);
+        let program = env!("CARGO_BIN_EXE_systole");
+        let run = |words: &[&str]| stage.cluster.run(&host, words).unwrap();
+        let doctor = run(&[program, "crm", "doctor"]);
+        assert!(doctor.out.contains("has been pending"), "{doctor:?}");
+        // A write that waits for the disk must not hold up reads.
+        let write = [program, "crm", "configure", "property", "batch-limit=7"];
+        assert_eq!(run(&[&["timeout", "5"], &write[..]].concat()).code, 124);
+        await_status(true);
         assert_eq!(stage.active(), host);
         stage.lab.resume_disk(&host);
         await_status(false);
