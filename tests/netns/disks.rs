@@ -158,7 +158,11 @@ fn stalled_disk_of_an_idle_sole_node_is_reported() {
         // A write that waits for the disk must not hold up reads.
         let write = [program, "crm", "configure", "property", "batch-limit=7"];
         assert_eq!(run(&[&["timeout", "5"], &write[..]].concat()).code, 124);
-        await_status(true);
+        let is_doubted = || crm(&["status"]).is_ok_and(|it| it.contains("may be outdated"));
+        stage
+            .cluster
+            .wait("the problem", 60_000, is_doubted)
+            .unwrap();
         assert_eq!(stage.active(), host);
         stage.lab.resume_disk(&host);
         await_status(false);

@@ -1,6 +1,8 @@
 //! The problem list of `crm status`. Each entry has a short reason and a command for details,
 //! usually `crm explain`.
 
+use serde_json::{Value, json};
+
 use super::{
     degraded,
     explain::{self, ExplainContext},
@@ -16,6 +18,7 @@ use crate::{
         Input, NodeIdx, Outcome, RscIdx,
         facts::{Facts, FailedOp, NodeKind, ResourceKind, Rsc},
     },
+    raft::Member,
     rpc::ClusterStatus,
     show::{self, PageEntry, Protection},
     terms::{DateTime, ExecStatus, OcfExit, OpKey, Role},
@@ -43,13 +46,36 @@ pub struct ClusterProblem {
 /// An election does not take this long.
 const LEADERLESS_LIMIT_MS: u64 = 10_000;
 
+/// The stall after which a node's peers also count its disk as failed.
+const STALL_LIMIT_MS: u64 = 10_000;
+
 fn quorum_problem(cluster: &ClusterStatus) -> Option<&'static str> {
     if !cluster.quorate {
         return Some("no quorum: too few voters are reachable");
     }
-    (cluster.more["leaderless_ms"].as_u64() > Some(LEADERLESS_LIMIT_MS)).then_some(
-        "heartbeats pass, but no leader responds: this status may be outdated, and failures wait",
+    if cluster.more["leaderless_ms"].as_u64() > Some(LEADERLESS_LIMIT_MS) {
+        return Some(
+            "heartbeats pass, but no leader responds: this status may be outdated, and failures wait",
+        );
+    }
+    lacks_working_disks(cluster).then_some(
+        "too few voters can write to their disks: this status may be outdated, and failures wait",
     )
+}
+
+/// Whether failed or stalled disks leave no majority. The CIB cannot record that.
+fn lacks_working_disks(cluster: &ClusterStatus) -> bool {
+    let more = &cluster.more;
+    let lists = |key: &str, item: Value| more[key].as_array().is_some_and(|it| it.contains(&item));
+    let lacks_disk = |member: &&Member| match member.id == cluster.me {
+        true => {
+            more["disk_error"].is_string() || more["disk_busy_ms"].as_u64() > Some(STALL_LIMIT_MS)
+        }
+        false => lists("peers_without_disk", json!(member.name.as_str())),
+    };
+    let voters = (cluster.members.iter()).filter(|it| lists("voters", json!(it.id)));
+    let failed = voters.clone().filter(lacks_disk).count();
+    failed > 0 && 2 * failed >= voters.count()
 }
 
 /// Returns all problems: cluster first, then nodes, then resources, then latent faults.
@@ -420,4 +446,35 @@ fn is_masked_probe_failure(facts: &Facts, failed: &FailedOp) -> bool {
     let probe = facts.history.at(entry).recorded.ops[at].is_probe();
     let rc = OcfExit(failed.rc);
     probe && (rc == OcfExit::NOT_INSTALLED || rc == OcfExit::INVALID_PARAM)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::MemberRole;
+    use crate::terms::NodeId;
+
+    #[test]
+    fn only_the_disks_of_voters_count_toward_a_majority() {
+        let member = |id: u32| Member {
+            id: NodeId(id),
+            name: format!("n{id}").as_str().into(),
+            addresses: Vec::new(),
+            role: MemberRole::Voter,
+            key: String::new(),
+        };
+        let lacks = |voters: &[u32], own_ms: u64, peers: &[&str]| {
+            lacks_working_disks(&ClusterStatus {
+                me: NodeId(1),
+                members: (1..=3).map(member).collect(),
+                more: json!({ "voters": voters, "disk_busy_ms": own_ms, "peers_without_disk": peers }),
+                ..ClusterStatus::default()
+            })
+        };
+        assert!(lacks(&[1], 11_000, &[]));
+        assert!(!lacks(&[1], 2_000, &["n2", "n3"]));
+        assert!(lacks(&[1, 2], 0, &["n2"]));
+        assert!(!lacks(&[1, 2, 3], 11_000, &[]));
+        assert!(lacks(&[1, 2, 3], 11_000, &["n3"]));
+    }
 }
