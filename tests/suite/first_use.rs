@@ -178,6 +178,13 @@ fn device(cluster: &Cluster, hook: &str) {
     cluster.say(1, "crm -w configure property stonith-enabled=true");
 }
 
+/// Returns the hook's calls, without the queries of the power state that a late heartbeat causes.
+fn fencings(cluster: &Cluster) -> String {
+    let calls = cluster.file("asked");
+    let lines = calls.split_inclusive('\n');
+    lines.filter(|it| !it.starts_with("status ")).collect()
+}
+
 #[test]
 fn newly_joined_node_is_not_fenced() {
     let mut cluster = Cluster::start();
@@ -189,7 +196,7 @@ fn newly_joined_node_is_not_fenced() {
     let status = cluster.say(1, "crm -w status");
     cluster.say(1, "crm_resource --wait");
     std::thread::sleep(Duration::from_secs(3));
-    assert_eq!(cluster.file("asked"), "", "{status}\n{}", cluster.logs());
+    assert_eq!(fencings(&cluster), "", "{status}\n{}", cluster.logs());
     let status = cluster.say(1, "crm status");
     assert!(status.contains("OFFLINE: [ n4 ]"), "{status}");
 
@@ -197,12 +204,12 @@ fn newly_joined_node_is_not_fenced() {
     cluster.daemon(4);
     let online = |c: &Cluster| c.say(1, "crm status").contains("Online: [ n1 n2 n3 n4 ]");
     cluster.eventually("n4 is online", online);
-    assert_eq!(cluster.file("asked"), "");
+    assert_eq!(fencings(&cluster), "");
     cluster.daemons[3].kill().expect("the signal is sent");
     cluster.daemons[3]
         .wait()
         .expect("waiting for the process succeeds");
-    cluster.eventually("n4 is fenced", |c| c.file("asked").contains(" n4\n"));
+    cluster.eventually("n4 is fenced", |c| fencings(c).contains(" n4\n"));
 }
 
 #[test]
