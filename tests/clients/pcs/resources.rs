@@ -266,14 +266,18 @@ pub(super) fn collectives(s: &mut Session<'_>) {
             one_promoted(stage, "p1")
         },
     );
+    // The promotion scores are equal, so any instance may be the promoted one.
+    let mut instances = s.stage.instances("p1").into_iter();
+    let unpromoted = instances.find(|(_, role)| role != "Promoted");
+    let target = unpromoted.map(|(host, _)| host).unwrap_or_default();
     s.step(
-        "resource move p1-clone host2 --promoted --wait=30",
+        &format!("resource move p1-clone {target} --promoted --wait=30"),
         |stage, _| {
             one_promoted(stage, "p1")?;
             let found = stage.instances("p1");
             let there = found
                 .iter()
-                .any(|(host, role)| host == "host2" && role == "Promoted");
+                .any(|(host, role)| *host == target && role == "Promoted");
             that(there, format!("p1 is {found:?}"))
         },
     );
