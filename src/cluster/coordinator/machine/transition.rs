@@ -32,8 +32,8 @@ pub(super) struct Transition {
     pub(super) deferred_shutdown: Option<TransitionKey>,
     /// Whether the graph shuts down a node.
     has_shutdown: bool,
-    /// Whether the graph has pre-notifications.
-    has_notification: bool,
+    /// Whether the graph has pre-notifications or cancellations.
+    has_preparation: bool,
     /// Nodes that are going down because of an action in this graph. Only actions that have already
     /// started are included.
     pub(super) downed: Vec<String>,
@@ -52,7 +52,7 @@ impl Transition {
         delayed: BTreeMap<ActionId, Mono>,
     ) -> Self {
         let has_shutdown = (execution.graph.actions()).any(|it| it.task == Task::Shutdown);
-        let has_notification = execution.graph.actions().any(is_pre_notification);
+        let has_preparation = execution.graph.actions().any(unprobed::is_preparation);
         Self {
             began,
             execution,
@@ -63,7 +63,7 @@ impl Transition {
             awaited: None,
             deferred_shutdown: None,
             has_shutdown,
-            has_notification,
+            has_preparation,
             downed: Vec::new(),
             cleared: BTreeSet::new(),
             fencing_targets: BTreeMap::new(),
@@ -257,7 +257,7 @@ impl CoordinatorMachine {
             };
             // Stops come first among the ready actions. Without quorum they must beat the guard.
             let has_stop = (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote);
-            if !limits.exempts_stops && (has_stop || t.has_shutdown || t.has_notification) {
+            if !limits.exempts_stops && (has_stop || t.has_shutdown || t.has_preparation) {
                 unprobed_moves.get_or_insert_with(|| moves::UnprobedMoves::find(&t.execution));
                 unprobed_owners.get_or_insert_with(|| {
                     unprobed::UnprobedOwners::find(check.cib, &t.execution, &t.relations)

@@ -40,14 +40,19 @@ impl UnprobedOwners {
 
     /// Whether this action must wait.
     pub(super) fn holds(&self, action: &Action, relations: &Relations) -> bool {
-        let is_disruptive = is_stop_or_demote(action)
-            || is_pre_notification(action)
-            || action.task == Task::Shutdown;
+        let is_disruptive =
+            is_stop_or_demote(action) || is_preparation(action) || action.task == Task::Shutdown;
         is_disruptive && !self.0.is_empty() && {
             let component = conflicts::subject(action).and_then(|it| relations.component(it));
             component.is_none() || self.0.contains(&None) || self.0.contains(&component)
         }
     }
+}
+
+/// Whether an action only prepares a change that a probe may make unnecessary. An unreachable node
+/// would be lost over it.
+pub(super) fn is_preparation(action: &Action) -> bool {
+    is_pre_notification(action) || action.task == Verb::Cancel
 }
 
 /// Returns the CIB with a stickiness of at least 1 while an online node owns a resource without

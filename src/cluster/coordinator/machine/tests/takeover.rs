@@ -629,16 +629,21 @@ fn stops_wait_for_the_probe_of_an_owned_resource() {
 }
 
 #[test]
-fn pre_notification_waits_for_the_probe_of_an_owned_resource() {
-    for (rc, notifications) in [(0, 0), (7, 1)] {
-        let mut w = owned("false", STOPS);
-        let (mut probe, mut notify) = (run(1, "monitor", 2, &[]), run(2, "notify", 1, &[]));
-        (probe.action.attributes).push(("CRM_meta_op_target_rc".into(), "7".into()));
-        (notify.action.attributes).push(("CRM_meta_notify_type".into(), "pre".into()));
-        w.step(Event::Missed);
-        w.plan(vec![probe, notify]);
-        assert_eq!(w.commands.len(), 1);
-        w.result(&Arc::clone(&w.commands[0]), rc);
-        assert_eq!(w.commands.len(), 1 + notifications);
+fn pre_notification_and_cancellation_wait_for_the_probe_of_an_owned_resource() {
+    for (task, name, value) in [
+        ("notify", "CRM_meta_notify_type", "pre"),
+        ("cancel", "CRM_meta_operation", "monitor"),
+    ] {
+        for (rc, commands) in [(0, 1), (7, 2)] {
+            let mut w = owned("false", STOPS);
+            let (mut probe, mut action) = (run(1, "monitor", 2, &[]), run(2, task, 1, &[]));
+            (probe.action.attributes).push(("CRM_meta_op_target_rc".into(), "7".into()));
+            (action.action.attributes).push((name.into(), value.into()));
+            w.step(Event::Missed);
+            w.plan(vec![probe, action]);
+            assert_eq!(w.commands.len(), 1, "{task}");
+            w.result(&Arc::clone(&w.commands[0]), rc);
+            assert_eq!(w.commands.len(), commands, "{task}");
+        }
     }
 }
