@@ -321,10 +321,12 @@ impl Driver {
             cause: Degradation::read(state),
             is_second_opinion: degradation::recorded_by(state) != Some(self.raft.node()),
         });
+        // The peer of a two-node survivor keeps its role, but votes only once it has caught up.
+        let has_vote = self.raft.voters().iter().any(|it| it.contains(&id));
         Peer {
             id,
-            votes: member.role.votes(),
-            may_lead: member.role == MemberRole::Voter,
+            votes: has_vote && member.role.votes(),
+            may_lead: has_vote && member.role == MemberRole::Voter,
             record,
             progress: (report.filter(|it| now.since(it.heard_at) < REPORT_LIFETIME_MS))
                 .map(|it| it.progress),

@@ -141,10 +141,6 @@ impl Monitor {
         // If too few nodes get through to this leader, the fault is not theirs.
         if 2 * (healthy_voters + 1) <= other_voters + 1 {
             self.excluded.clear();
-            // Only a two-node survivor can commit without hearing another voter.
-            if !verdicts.iter().any(|(peer, _)| peer.votes) {
-                return effects;
-            }
             let is_blocked = verdicts.iter().any(|(_, it)| it.blocks_recovery);
             let mut candidates = verdicts.iter().map(|(peer, _)| peer);
             let successor = candidates.find(|peer| peer.may_lead && !has_busy_disk(peer));

@@ -248,6 +248,6 @@ fn two_node_survivor_withdraws_the_verdict_on_itself() {
         cause: Degradation::Unreachable,
         progress: Progress::default(),
     });
-    w.run(1, |peer, _| peer.progress = None);
+    w.run(1, |peer, _| (peer.votes, peer.progress) = (false, None));
     assert!(w.input.own_record.is_none());
 }
