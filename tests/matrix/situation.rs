@@ -69,15 +69,29 @@ impl Situation {
         }
     }
 
+    /// With two nodes, blocked requests to one cannot be told from blocked requests from the other.
+    fn cannot_connect_to_lost_peer(&self, host: &str) -> bool {
+        self.cell.topology == Topology::Two
+            && self.cell.fault.name().starts_with("rpc-in-")
+            && (self.targets.iter()).any(|it| it != host && self.may_be_lost(it))
+            && self.lost.is_empty()
+            && self.departed.is_empty()
+    }
+
     pub(crate) fn may_be_fenced(&self, host: &str) -> bool {
         // In maintenance mode nothing is recovered, so nothing has to be fenced.
-        !self.is_in_maintenance && self.may_be_lost(host)
+        !self.is_in_maintenance
+            && (self.may_be_lost(host) || self.cannot_connect_to_lost_peer(host))
     }
 
     /// Whether a service may be stopped or demoted on this host.
     pub(crate) fn may_stop(&self, service: &str, host: &str) -> bool {
         let was_killed = (self.killed.as_ref()).is_some_and(|it| it.0 == service && it.1 == host);
-        if was_killed || self.lost.contains(host) || self.departed.contains(host) {
+        if was_killed
+            || self.may_be_fenced(host)
+            || self.lost.contains(host)
+            || self.departed.contains(host)
+        {
             return true;
         }
         let is_broken = match self.impact() {
@@ -151,6 +165,14 @@ pub(crate) fn check() {
     assert!(!full.may_be_fenced("b") && !full.may_stop("unit", "b"));
     full.killed = Some(("app".into(), "b".into()));
     assert!(full.may_be_fenced("b") && !full.may_be_fenced("a") && full.must_run("app"));
+
+    let mut one_way = on_b(
+        "rpc-in-hung.leader.quiet.two.ipmi.service-dies",
+        &["a", "b"],
+    );
+    assert!(!one_way.may_be_fenced("a"));
+    one_way.killed = Some(("app".into(), "a".into()));
+    assert!(one_way.may_be_fenced("a") && one_way.must_run("app"));
 
     let three = ["a", "b", "c"];
     let mut cut = on_b("link-absent.idle.quiet.three.ipmi.node-off", &three);

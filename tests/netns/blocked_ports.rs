@@ -5,6 +5,7 @@ use systole::demo::cluster::Cluster;
 
 use crate::balance::shell;
 use crate::cluster::{Stage, VIP, lab_of, on_stage_with};
+use crate::two_nodes::{on_two, other};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -20,14 +21,30 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         attribute_of_an_unreachable_node_causes_a_failover,
     ),
     (
+        "blocked_ports::one_of_two_nodes_that_cannot_report_is_fenced",
+        one_of_two_nodes_that_cannot_report_is_fenced,
+    ),
+    (
+        "blocked_ports::one_of_two_nodes_that_cannot_rejoin_is_fenced",
+        one_of_two_nodes_that_cannot_rejoin_is_fenced,
+    ),
+    (
         "blocked_ports::mtu_black_hole_is_harmless",
         mtu_black_hole_is_harmless,
     ),
 ];
 
+fn has_nft() -> bool {
+    let exists = std::path::Path::new("/usr/sbin/nft").exists();
+    if !exists {
+        crate::skip("nft is not installed");
+    }
+    exists
+}
+
 pub(crate) fn with_firewall(play: impl FnOnce(&Stage<'_>)) {
-    if !std::path::Path::new("/usr/sbin/nft").exists() {
-        return crate::skip("nft is not installed");
+    if !has_nft() {
+        return;
     }
     let lab = lab_of(3, false);
     for host in lab.names() {
@@ -116,6 +133,59 @@ fn attribute_of_an_unreachable_node_causes_a_failover() {
             .wait("the failover", 120_000, has_moved)
             .unwrap();
         stage.never_twice();
+    });
+}
+
+fn delete_address(stage: &Stage<'_>, host: &str) {
+    shell(
+        stage.lab,
+        host,
+        &format!("ip address del {VIP}/24 dev eth0"),
+    );
+}
+
+/// Blocks the outgoing requests of the active one of two nodes, then causes a fault on it.
+fn fails_over_with_one_way_requests(fault: impl FnOnce(&Stage<'_>, &str)) {
+    if !has_nft() {
+        return;
+    }
+    on_two(false, |stage| {
+        stage.cluster.await_level(60_000).unwrap();
+        let active = stage.active();
+        let survivor = other(stage, &active);
+        block_rpc(stage, &active, "output");
+        let is_reported = || {
+            let status = stage.cluster.crm(&survivor, &["doctor"]);
+            format!("{status:?}").contains("cannot exchange requests")
+        };
+        (stage.cluster.wait("the report", 90_000, is_reported)).unwrap();
+        assert!(stage.lab.is_on(&active), "no recovery waits yet");
+        fault(stage, &active);
+        let has_moved = || stage.prober.active().is_some_and(|host| host == survivor);
+        (stage.cluster.wait("the failover", 120_000, has_moved)).unwrap();
+        assert!(stage.lab.is_on(&survivor) && !stage.lab.is_on(&active));
+
+        // The fault outlasts the reboot. The survivor must still recover its own services.
+        stage.lab.boot(&active).unwrap();
+        stage.lab.heal(&active).unwrap();
+        block_rpc(stage, &active, "output");
+        stage.cluster.start_daemon(&active).unwrap();
+        let has_joined = || stage.cluster.online(&survivor).contains(&active);
+        (stage.cluster.wait("the join", 60_000, has_joined)).unwrap();
+        delete_address(stage, &survivor);
+        let has_address = || shell(stage.lab, &survivor, "ip address").contains(&format!("{VIP}/"));
+        (stage.cluster.wait("the recovery", 120_000, has_address)).unwrap();
+    });
+}
+
+fn one_of_two_nodes_that_cannot_report_is_fenced() {
+    fails_over_with_one_way_requests(delete_address);
+}
+
+fn one_of_two_nodes_that_cannot_rejoin_is_fenced() {
+    fails_over_with_one_way_requests(|stage, host| {
+        stage.cluster.signal_daemon(host, Signal::KILL).unwrap();
+        stage.cluster.start_daemon(host).unwrap();
     });
 }
 

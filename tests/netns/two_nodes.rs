@@ -57,7 +57,7 @@ fn together(stage: &Stage<'_>) {
     stage.cluster.await_all_online(30_000).unwrap();
 }
 
-fn other(stage: &Stage<'_>, host: &str) -> String {
+pub(crate) fn other(stage: &Stage<'_>, host: &str) -> String {
     let names = stage.lab.names();
     names.into_iter().find(|name| name != host).unwrap()
 }

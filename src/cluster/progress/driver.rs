@@ -178,11 +178,16 @@ impl Driver {
     /// Two-node mode: tells Raft what the peer's heartbeats show.
     async fn judge_peer(&self) {
         let (mut disk_stalled_at, mut tested_at) = (Mono(0), Mono(0));
+        let (mut responds_since, mut previous_response) = (Mono(0), Mono(0));
         loop {
             let Some((peer, responded_at, loss_timeout_ms)) = self.raft.peer_contact() else {
                 sleep(STEP_INTERVAL).await;
                 continue;
             };
+            if responded_at.since(previous_response) > loss_timeout_ms {
+                responds_since = responded_at;
+            }
+            previous_response = responded_at;
             let (now, own) = (Mono::now(), self.own_progress());
             let report = self.presence.progress().of_peer(peer).unwrap_or_default();
             if own.disk_stalled_ms > STALLED_DISK_MS {
@@ -201,6 +206,8 @@ impl Driver {
                 is_shutting_down: self.is_shutting_down.load(Ordering::Relaxed),
                 peer: report,
                 responded_at,
+                responds_since,
+                rejoining_since: self.raft.peer_rejoining_since(),
                 supported_at: self.presence.snapshot().heard,
             });
             self.raft.set_peer_verdict(verdict, report.heard_at);

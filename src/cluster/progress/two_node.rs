@@ -19,6 +19,10 @@ pub(super) struct PairObservation {
     pub(super) peer: Report,
     /// When the peer last responded on the RPC port.
     pub(super) responded_at: Mono,
+    /// Since when it has done so without a gap of a loss timeout.
+    pub(super) responds_since: Mono,
+    /// Set while none of a restarted peer's polls has arrived. It monitors nothing until then.
+    pub(super) rejoining_since: Option<Mono>,
     /// When the peer last responded to a heartbeat.
     pub(super) supported_at: Mono,
 }
@@ -30,13 +34,24 @@ pub(super) fn judge(input: &PairObservation) -> PeerVerdict {
     }
     let timeout_ms = MIN_TIMEOUT_MS.max(input.loss_timeout_ms);
     let peer = &input.peer.progress;
+    let responds_ms = |since: Mono| input.responded_at.since(since.max(input.responds_since));
+    let rejoining_ms = input.rejoining_since.map_or(0, responds_ms);
+    // Positive on one node at most, so that the two do not fence each other.
+    let unreached_ms = |it: &Progress| it.unreached_ms.unwrap_or(0);
+    let one_way_ms =
+        (unreached_ms(peer).saturating_sub(unreached_ms(&input.own))).min(responds_ms(Mono(0)));
     // A node that is leaving would fence its only successor.
     let waiting_ms = match input.is_shutting_down {
         true => 0,
-        false => input.own.unwritten_ms.max(peer.unwritten_ms),
+        false => input
+            .own
+            .unwritten_ms
+            .max(peer.unwritten_ms)
+            .max(rejoining_ms),
     };
     // Both disks may hang, as on shared storage, and one of them returns first.
-    let lag_ms = peer.disk_stalled_ms.min(input.disk_works_for_ms);
+    let lag_ms =
+        (peer.disk_stalled_ms.max(one_way_ms).max(rejoining_ms)).min(input.disk_works_for_ms);
     if waiting_ms.min(lag_ms) > timeout_ms + input.loss_timeout_ms {
         return PeerVerdict::BlocksRecovery;
     }
@@ -98,5 +113,47 @@ mod tests {
             it.disk_works_for_ms = 1_000;
         });
         assert_eq!(both_stalled, PeerVerdict::Unknown);
+    }
+
+    #[test]
+    fn peer_that_responds_but_cannot_report_blocks_a_recovery() {
+        let blocks = |change: fn(&mut PairObservation)| {
+            let verdict = judged(|it| {
+                it.responded_at = Mono(60_000);
+                it.peer.progress.unreached_ms = Some(40_000);
+                it.peer.progress.unwritten_ms = 15_001;
+                change(it);
+            });
+            verdict == PeerVerdict::BlocksRecovery
+        };
+        assert!(blocks(|_| {}));
+        assert!(blocks(|it| it.own.unreached_ms = Some(10_000)), "fencing");
+        assert!(!blocks(|it| it.peer.progress.unwritten_ms = 0), "idle");
+        assert!(!blocks(|it| it.peer.progress.unreached_ms = None), "slow");
+        assert!(
+            !blocks(|it| it.own.unreached_ms = Some(39_000)),
+            "no leader"
+        );
+        assert!(
+            !blocks(|it| it.responds_since = Mono(59_000)),
+            "link is back"
+        );
+        assert!(
+            !blocks(|it| it.disk_works_for_ms = 1_000),
+            "own disk is back"
+        );
+    }
+
+    #[test]
+    fn restarted_peer_that_cannot_connect_blocks_a_recovery() {
+        let blocks = |rejoining_since, responds_since| {
+            let verdict = judged(|it| {
+                (it.responded_at, it.responds_since) = (Mono(60_000), Mono(responds_since));
+                it.rejoining_since = Some(Mono(rejoining_since));
+            });
+            verdict == PeerVerdict::BlocksRecovery
+        };
+        assert!(blocks(44_999, 0));
+        assert!(!blocks(45_000, 0) && !blocks(0, 45_000));
     }
 }

@@ -513,11 +513,15 @@ impl Inner {
     fn record_peer_hello(&self, protocol: &mut TwoNodeState, event: Event, hello: Hello) {
         protocol.peers_term = protocol.peers_term.max(hello.term);
         let incarnation = protocol.machine.peer_incarnation();
+        let is_request = matches!(event, Event::Asked(_));
         let _ = self.two_node.step(protocol, event);
+        protocol.watch.restarted_at.take_if(|_| is_request);
         if protocol.machine.peer_incarnation() == incarnation {
             return;
         }
         protocol.peer_restarts += 1;
+        let is_missed = incarnation.is_some() && protocol.machine.phase() == Phase::Together;
+        protocol.watch.restarted_at = (is_missed && !is_request).then(Mono::now);
         if protocol.machine.phase() == Phase::Alone {
             protocol.proof = None;
         }

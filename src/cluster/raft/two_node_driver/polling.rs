@@ -16,7 +16,7 @@ pub(crate) enum PeerVerdict {
     Unknown,
     /// The peer was alive at this time, and no recovery waited for it.
     AliveAt(Mono),
-    /// A recovery waits for the peer's disk, so the peer is fenced although it responds.
+    /// A recovery waits for the peer's disk or requests, so it is fenced although it responds.
     BlocksRecovery,
 }
 
@@ -30,6 +30,8 @@ pub(super) struct PeerWatch {
     /// Since the last response or [`PeerVerdict::AliveAt`].
     unheard: Silence,
     pub(super) blocks_recovery: bool,
+    /// When a new daemon of the peer first responded, until one of its own polls arrives.
+    pub(super) restarted_at: Option<Mono>,
     /// Earlier times of contact are only the initial values of a restarted daemon.
     resumed_at: Mono,
 }
@@ -92,17 +94,25 @@ impl Raft {
         Some((peer, responded_at, self.inner.peer_timeout_ms()))
     }
 
+    /// Returns since when a restarted peer has responded without reaching this node.
+    pub(crate) fn peer_rejoining_since(&self) -> Option<Mono> {
+        self.inner.two_node.lock_state().watch.restarted_at
+    }
+
     /// Reports what the peer's heartbeats show, and when the last one arrived.
     pub(crate) fn set_peer_verdict(&self, verdict: PeerVerdict, heard_at: Mono) {
         let mut protocol = self.inner.two_node.lock_state();
         protocol.record_sign_of_life(heard_at);
+        let is_alone = protocol.machine.phase() == Phase::Alone;
         let watch = &mut protocol.watch;
         if let PeerVerdict::AliveAt(at) = verdict {
             watch.unheard.record_contact(at);
         }
-        let blocks = verdict == PeerVerdict::BlocksRecovery;
+        let blocks = verdict == PeerVerdict::BlocksRecovery && !is_alone;
         if !std::mem::replace(&mut watch.blocks_recovery, blocks) && blocks {
-            tracing::warn!("the peer counts as lost: a recovery waits for its disk");
+            tracing::warn!(
+                "the peer counts as lost: a recovery waits for its disk or its requests"
+            );
         }
     }
 
