@@ -361,6 +361,7 @@ impl Router {
                 self.shared.leave.send_replace(true);
             }
             RouterRequest::Remote(reports) => self.on_remote(reports),
+            RouterRequest::ShuttingDown => self.node.begin_shutdown(),
             RouterRequest::ShutDownLocally => self.step(Event::LeaveAlone).await,
             RouterRequest::Reload(allow) => {
                 self.reload = Some(allow);

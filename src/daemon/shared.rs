@@ -26,6 +26,8 @@ pub(super) enum RouterRequest {
     MayExit,
     /// Reports from a remote node.
     Remote(remote::RemoteReports),
+    /// This node has begun to shut down.
+    ShuttingDown,
     /// The cluster has not responded to the shutdown request, so this node stops its resources
     /// itself.
     ShutDownLocally,

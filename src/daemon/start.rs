@@ -29,7 +29,7 @@ use super::route::{GuardUpgrade, Inbox, Router};
 use super::runtime;
 use super::scheduler_inputs::{self, InputArchiver, SchedulerRun};
 use super::service::Service;
-use super::shared::SharedState;
+use super::shared::{RouterRequest, SharedState};
 use super::stop::{self, ShutdownHandle};
 use super::supervisor::{Supervisor, WatchedTasks};
 use crate::clock::{Mono, boot_us, wall_s};
@@ -480,6 +480,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     // The next daemon would know nothing of the shutdown.
     reload.abort();
     is_shutting_down.store(true, Ordering::Relaxed);
+    let _ = router_requests.send(RouterRequest::ShuttingDown);
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     let (mut outcome, stopping_since) = (stop::ShutdownOutcome::Clean, Mono::now());
     let role = raft.local().members.get(&me).map_or(role, |m| m.role);

@@ -203,6 +203,20 @@ def two_node(fencing, fault):
     c.judge(20)
 
 
+@family("1:1:stop:2 1:2:cut:1 2:2:stop:2")
+def leaving(leaver, at, first, seconds):
+    """One of two nodes shuts down around a partition. It must not fence its only successor."""
+    c = Judged("login", roles=TWO)
+    c.service(at, stop_s=15, stop_timeout=30)
+    c.begin(leaver, keep=["svc"] * (at != leaver))
+    steps = [lambda: c[leaver].run("systemctl stop --no-block systole"), lambda: c.separate(1, 2)]
+    for step in steps if first == "stop" else reversed(steps):
+        step()
+        sleep(int(seconds))
+    need("the fencing", lambda: c.fenced, 60)
+    c.judge(8)
+
+
 @family("USR2 KILL")
 def alone(signal):
     """The peer cannot be fenced, and then the survivor's daemon restarts."""

@@ -85,6 +85,8 @@ pub struct Machine {
     peer_overdue_ms: u64,
     /// Two-node mode: the peer was being fenced at the last tick.
     is_fencing_peer: bool,
+    /// See [`Self::begin_shutdown`].
+    is_shutting_down: bool,
     /// Each node's watchdog reset time, as last sent to the fencer.
     watchdogs: BTreeMap<NodeName, u64>,
     /// Each node's incarnation and SBD disks, as last sent to the fencer.
@@ -141,6 +143,7 @@ impl Machine {
             peer_restarts: 0,
             peer_overdue_ms: 0,
             is_fencing_peer: false,
+            is_shutting_down: false,
             watchdogs: BTreeMap::new(),
             slots: BTreeMap::new(),
             watchdog_ms: 0,
@@ -250,7 +253,7 @@ impl Machine {
             Event::LocalResources(local) => self.on_local_resources(local),
             Event::Want(want) => self.on_two_node_request(now, want, effects),
             Event::PeerRestarts(peer, count) => self.on_peer_restarts(peer, count, effects),
-            Event::PeerReturned => self.on_peer_returned(effects),
+            Event::PeerReturned => self.withdraw_peer_fencing(effects),
             Event::Attributes(id, command) if self.uses_overlay => {
                 let result = self.write_overlay(now, &command, effects);
                 effects.push(Effect::Attributes(attributes::Event::Written(id, result)));

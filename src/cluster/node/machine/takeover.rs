@@ -337,13 +337,14 @@ impl Machine {
     }
 
     /// Two-node mode: withdraws a fencing request that is no longer needed. The peer may restart
-    /// during the request's fencing delay, and must not be fenced in that case.
+    /// during the request's fencing delay, or this node may begin to shut down.
     fn withdraw_obsolete_fencing(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         use crate::raft::TwoNodePhase::{Alone, Deciding, Fencing};
         let was_fencing =
             std::mem::replace(&mut self.is_fencing_peer, now.two_node == Some(Fencing));
-        if was_fencing && !matches!(now.two_node, Some(Fencing | Deciding | Alone)) {
-            self.on_peer_returned(effects);
+        let has_ended = was_fencing && !matches!(now.two_node, Some(Fencing | Deciding | Alone));
+        if has_ended || self.is_fencing_peer && self.spares_peer() {
+            self.withdraw_peer_fencing(effects);
         }
     }
 

@@ -496,3 +496,28 @@ fn restarted_daemon_keeps_resources_until_the_peer_has_the_newer_log() {
     assert!(keeps_in(&mut restarted, TwoNodePhase::Waiting));
     assert!(!keeps_in(&mut restarted, TwoNodePhase::Following));
 }
+
+#[test]
+fn node_that_is_shutting_down_fences_its_peer_only_if_that_is_off() {
+    for is_off in [false, true] {
+        let mut node = Node::new().with_lease();
+        node.step(Event::OwnershipKept);
+        node.now.two_node = Some(TwoNodePhase::Fencing);
+        node.now.presence.unheard = vec![NodeId(2)];
+        if is_off {
+            node.step(Event::PoweredOff("h2".into()));
+        }
+        node.machine.begin_shutdown();
+        let (active, busy) = (false, false);
+        let emitted = node.step(Event::Tick { active, busy });
+        let withdraws = |it: &Effect| matches!(it, Effect::Fencer(fencer::Event::Withdraw(_)));
+        assert_eq!(emitted.iter().any(withdraws), !is_off);
+        let emitted = node.step(Event::Want(TwoNodeRequest::Fence {
+            number: 1,
+            peer: NodeId(2),
+            led: false,
+        }));
+        let fences = |it: &Effect| matches!(it, Effect::Fencer(fencer::Event::Command(_)));
+        assert_eq!(emitted.iter().any(fences), is_off);
+    }
+}

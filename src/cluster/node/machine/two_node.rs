@@ -29,6 +29,21 @@ impl Machine {
         self.peer_overdue_ms = ms;
     }
 
+    /// Call this when the node begins to shut down.
+    #[doc(hidden)]
+    pub fn begin_shutdown(&mut self) {
+        self.is_shutting_down = true;
+    }
+
+    fn is_peer_off(&self) -> bool {
+        self.takeover.as_ref().is_some_and(|it| it.peer_is_off)
+    }
+
+    /// A node that is shutting down would fence its only successor, which then waits for it.
+    pub(super) fn spares_peer(&self) -> bool {
+        self.is_shutting_down && !self.is_peer_off()
+    }
+
     /// Whether local resources keep running because it is unknown which of two nodes is down.
     pub(super) fn keeps_running_in_two_node(&self, now: &Now) -> bool {
         now.presence.may_keep
@@ -54,11 +69,15 @@ impl Machine {
         let Some(member) = self.members.iter().find(|m| m.id == peer) else {
             return;
         };
+        if self.spares_peer() {
+            let why = "this node is shutting down".into();
+            return effects.push(Effect::PeerFenced(number, Err(why), false));
+        }
         let race = two_node::Race {
             me: (self.settings.me, &self.settings.name),
             peer: (peer, &member.name),
             peer_was_leader: led,
-            peer_is_off: self.takeover.as_ref().is_some_and(|it| it.peer_is_off),
+            peer_is_off: self.is_peer_off(),
             late_ms: self.peer_overdue_ms,
         };
         let mut request =
@@ -92,9 +111,8 @@ impl Machine {
         }
     }
 
-    /// Two-node mode: cancels the fencing of a peer that is responding again, unless the fence
-    /// agent is already running.
-    pub(super) fn on_peer_returned(&self, effects: &mut Vec<Effect>) {
+    /// Two-node mode: cancels the fencing of the peer, unless the fence agent is already running.
+    pub(super) fn withdraw_peer_fencing(&self, effects: &mut Vec<Effect>) {
         let peers = self.members.iter().filter(|it| it.id != self.settings.me);
         effects.extend(peers.map(|it| Effect::Fencer(fencer::Event::Withdraw(it.name.clone()))));
     }
