@@ -217,6 +217,21 @@ def leaving(leaver, at, first, seconds):
     c.judge(8)
 
 
+@family("crash:1 crash:2 cut:1 cut:2 cut-restart:2")
+def fencing_off(fault, at):
+    """Fencing is disabled in two-node mode. The service stays where it is, until an operator confirms a node as off."""
+    c = serving("power", roles=TWO)
+    c.crm("configure property stonith-enabled=false")
+    c.begin(*[at] * (fault == "crash"), keep=["svc"] * ((fault, at) != ("crash", "2")))
+    FAULTS[fault](c, at)
+    sleep(20)
+    if fault == "crash":
+        assert "host1" not in where("svc")
+        c[3 - int(at)].run(f"crm -F cluster confirm-off host{at}")
+    c.judge(5)
+    assert not c.fenced, c.fenced
+
+
 @family("USR2 KILL")
 def alone(signal):
     """The peer cannot be fenced, and then the survivor's daemon restarts."""

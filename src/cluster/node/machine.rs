@@ -449,9 +449,7 @@ impl Machine {
         );
         // In two-node mode each node keeps running until it is fenced, so its watchdog does not
         // reset it.
-        if let (fencer::Event::Configured { watchdogs, .. }, Some(_)) =
-            (&mut event, self.two_node_phase(now))
-        {
+        if let (fencer::Event::Configured { watchdogs, .. }, Some(_)) = (&mut event, now.two_node) {
             watchdogs.clear();
         }
         effects.push(Effect::Fencer(event));

@@ -159,7 +159,7 @@ impl Machine {
         // recovery must wait for the lease to expire, as it must with watchdog fencing and in
         // two-node mode.
         let recovery_waits =
-            self.two_node_phase(now).is_some() || self.watchdogs.contains_key(&self.settings.name);
+            now.two_node.is_some() || self.watchdogs.contains_key(&self.settings.name);
         let has_fence_protection = self.has_device && !recovery_waits;
         if self.has_fence_protection != has_fence_protection {
             self.has_fence_protection = has_fence_protection;
@@ -169,7 +169,7 @@ impl Machine {
         }
         let mut expiry_policy =
             convert::lease_expiry_policy(&self.options, self.watchdog_ms, self.disks);
-        expiry_policy.lets_go &= self.two_node_phase(now).is_none();
+        expiry_policy.lets_go &= now.two_node.is_none();
         if self.published_policy == Some(expiry_policy) {
             return;
         }

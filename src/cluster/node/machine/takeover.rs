@@ -130,7 +130,7 @@ impl Machine {
         config_changed: bool,
         effects: &mut Vec<Effect>,
     ) {
-        let (timing, is_two_node) = (self.settings.timing, self.two_node_phase(now).is_some());
+        let (timing, is_two_node) = (self.settings.timing, now.two_node.is_some());
         let Some(takeover) = &mut self.takeover else {
             return;
         };
@@ -382,7 +382,7 @@ impl Machine {
         let peers = now.presence.peers.iter();
         let suspects = peers.filter(|(_, state, _)| *state == PeerState::Suspect { heard: true });
         let mut suspects: Vec<NodeId> = suspects.map(|(id, ..)| *id).collect();
-        if self.two_node_phase(now) == Some(crate::raft::TwoNodePhase::Together) {
+        if now.two_node == Some(crate::raft::TwoNodePhase::Together) {
             suspects.clone_from(&now.presence.unheard);
         }
         if let Some(takeover) = &mut self.takeover
@@ -418,7 +418,7 @@ impl Machine {
             return;
         };
         effects.push(Effect::Presence(presence::Event::PoweredOff(id)));
-        if self.two_node_phase(now).is_some()
+        if now.two_node.is_some()
             && now.presence.unheard.contains(&id)
             && let Some(takeover) = &mut self.takeover
         {

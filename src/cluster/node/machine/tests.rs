@@ -521,3 +521,17 @@ fn node_that_is_shutting_down_fences_its_peer_only_if_that_is_off() {
         assert_eq!(emitted.iter().any(fences), is_off);
     }
 }
+
+#[test]
+fn two_node_mode_keeps_resources_running_while_fencing_is_disabled() {
+    let mut node = Node::new().with_lease();
+    node.now.two_node = Some(TwoNodePhase::Together);
+    node.now.presence.may_keep = true;
+    node.now.cib = cib(r#"<nvpair id="f" name="fencing-enabled" value="false"/>"#);
+    node.step(Event::Changed(11, node.now.cib.clone()));
+    assert!(!node.machine.options.fencing_enabled());
+    let declared = node.machine.published_policy.expect("a policy");
+    assert!(!declared.lets_go, "the leader must not rely on the lease");
+    node.expire_lease();
+    assert!(!node.machine.is_isolated());
+}

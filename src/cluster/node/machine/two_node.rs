@@ -5,8 +5,8 @@ use super::{Effect, Machine, Now};
 use crate::coordinator;
 use crate::fencer;
 use crate::node::two_node;
+use crate::raft::TwoNodeRequest;
 use crate::raft::two_node::PeerDownProof;
-use crate::raft::{TwoNodePhase, TwoNodeRequest};
 use crate::terms::NodeId;
 use crate::xml::Element;
 
@@ -47,16 +47,9 @@ impl Machine {
     /// Whether local resources keep running because it is unknown which of two nodes is down.
     pub(super) fn keeps_running_in_two_node(&self, now: &Now) -> bool {
         now.presence.may_keep
-            && self.two_node_phase(now).is_some_and(|phase| {
+            && now.two_node.is_some_and(|phase| {
                 self.keeps_while_waiting || two_node::keeps_resources_running(phase)
             })
-    }
-
-    /// Returns the two-node phase, or `None` unless both two-node mode and fencing are enabled.
-    /// Two-node mode requires fencing.
-    pub(super) fn two_node_phase(&self, now: &Now) -> Option<TwoNodePhase> {
-        let phase = now.two_node?;
-        self.options.fencing_enabled().then_some(phase)
     }
 
     pub(super) fn on_two_node_request(
