@@ -232,6 +232,17 @@ def fencing_off(fault, at):
     assert not c.fenced, c.fenced
 
 
+@family("login")
+def standby_leader(fencing):
+    """The leader of two nodes could run nothing, so it must lose the fence race."""
+    c = serving(fencing, roles=TWO)
+    c.crm("-w node standby host1")
+    c.begin(1, keep=["svc"])
+    c.separate(1, 2)
+    need("the fencing", lambda: c.fenced, 60)
+    c.judge(5)
+
+
 @family("USR2 KILL")
 def alone(signal):
     """The peer cannot be fenced, and then the survivor's daemon restarts."""

@@ -56,7 +56,13 @@ pub(crate) fn build_fence_request(
     let priority_ms = priority_delay_ms(fencing);
     let head_start_ms = match race.peer_is_off {
         true => 0,
-        false => head_start_ms(cib, input, race, priority_ms),
+        false => head_start_ms(
+            cib,
+            input,
+            race,
+            priority_ms,
+            only_peer_may_serve(&facts, race),
+        ),
     };
     Ok(fencer::Request {
         term: None,
@@ -122,9 +128,21 @@ pub(crate) fn owns_unmanaged_resource(cib: &Cib, node: NodeId) -> bool {
     commitments.any(|it| it.on_loss == LeaseExpiryAction::Keep)
 }
 
+/// Whether this node is in standby and its peer is not.
+fn only_peer_may_serve(facts: &Facts, race: Race<'_>) -> bool {
+    let is_standby = |name: &NodeName| facts.nodes.iter().any(|it| it.name == *name && it.standby);
+    is_standby(race.me.1) && !is_standby(race.peer.1)
+}
+
 /// Returns how long this node waits, beyond the configured delays, so that a fence race has one
 /// winner. Both nodes compare the same two delays. // rules/cluster §16.4
-fn head_start_ms(cib: &Cib, input: &policy::Input, race: Race<'_>, priority_ms: u64) -> u64 {
+fn head_start_ms(
+    cib: &Cib,
+    input: &policy::Input,
+    race: Race<'_>,
+    priority_ms: u64,
+    yields: bool,
+) -> u64 {
     let delay = |by: &NodeName, target: &NodeName| {
         RaceDelay::against(target, &devices::fencer_config_event(cib, by, input, |_| 0))
     };
@@ -149,19 +167,20 @@ fn head_start_ms(cib: &Cib, input: &policy::Input, race: Race<'_>, priority_ms: 
         true => configured_lead_ms.max(HEAD_START_MS),
         false => configured_lead_ms,
     };
-    let addition_ms = match is_slower || configured_lead_ms == 0 && race.peer_was_leader {
-        true => lead_ms - configured_lead_ms,
-        false => 0,
-    };
-    addition_ms + wait_for_turn_ms(race.late_ms, lead_ms)
+    match is_slower || configured_lead_ms == 0 && race.peer_was_leader {
+        true => lead_ms - configured_lead_ms + wait_for_turn_ms(race.late_ms, lead_ms, false),
+        false => wait_for_turn_ms(race.late_ms, lead_ms, yields),
+    }
 }
 
 /// The two nodes take turns, each as long as the winner's lead. A node that is late for its turn
-/// waits for its next one, because the peer may be fencing it in between.
-fn wait_for_turn_ms(late_ms: u64, lead_ms: u64) -> u64 {
+/// waits for its next one, because the peer may be fencing it in between. So does a node that
+/// `yields` its first turn, which needs no agreement with the peer.
+fn wait_for_turn_ms(late_ms: u64, lead_ms: u64, yields: bool) -> u64 {
     let turn_ms = lead_ms.max(HEAD_START_MS);
     let round_ms = turn_ms.saturating_mul(2);
     match late_ms % round_ms {
+        _ if yields && late_ms < round_ms => round_ms - late_ms,
         elapsed_ms if elapsed_ms <= turn_ms - HEAD_START_MS + TURN_TOLERANCE_MS => 0,
         elapsed_ms => round_ms - elapsed_ms,
     }

@@ -143,3 +143,20 @@ fn peer_whose_shutdown_notice_was_lost_is_fenced_only_if_it_runs_nothing() {
                  </ownership></status>";
     assert!(request_of(1, &left.replace("</status>", owner)).is_err());
 }
+
+#[test]
+fn node_in_standby_lets_its_peer_fence_first() {
+    // The nodes in standby, and the seconds that h1 and h2 wait.
+    for (standby, expected) in [("1", [20, 10]), ("2", [0, 10]), ("12", [0, 10])] {
+        let text = standby.chars().fold(cib_text("", &[""]), |text, id| {
+            let pair = pairs(&format!("n{id}"), "standby=on");
+            let set = format!("<instance_attributes id='n{id}'>{pair}</instance_attributes>");
+            text.replace(&format!("'h{id}'/>"), &format!("'h{id}'>{set}</node>"))
+        });
+        let added = [1, 2].map(|me| match request_of(me, &text).expect("fenced").delay {
+            fencer::PriorityDelay::Add(ms) => ms / 1000,
+            _ => 0,
+        });
+        assert_eq!(added, expected, "{standby}");
+    }
+}
