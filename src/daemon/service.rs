@@ -20,6 +20,7 @@ mod web_sessions;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 
@@ -70,6 +71,8 @@ pub(super) struct Service {
 
 /// After this long without a leader, queries no longer wait for one.
 const LEADER_WAIT_MS: u64 = 10_000;
+/// How often a pending query checks that.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 #[async_trait::async_trait]
 impl PeerService for Service {
@@ -249,8 +252,7 @@ impl Service {
         grant: AccessGrant,
         request: AdminRequest,
     ) -> Result<AdminResponse, Failure> {
-        let is_leaderless = crate::progress::leaderless_ms(&self.presence) > LEADER_WAIT_MS;
-        if self.is_isolated() || self.is_undecided() || is_leaderless {
+        if self.lacks_leader() {
             match &request {
                 // The cluster is unreachable, so serve queries from the local view.
                 AdminRequest::Query { command, .. } => return self.query(&caller, command),
@@ -307,7 +309,13 @@ impl Service {
             return Ok(AdminResponse::Text(text));
         }
         let common = self.common.handle(&caller, grant, &request);
-        let common = match request {
+        let common = match &request {
+            // The leader may be lost while the query waits, and a monitor may be waiting for it.
+            AdminRequest::Query { command, .. } => tokio::select! {
+                biased;
+                response = common => response,
+                () = self.await_leader_loss() => return self.query(&caller, command),
+            },
             AdminRequest::TwoNode { on: true } => self.enable_two_node_mode(common).await?,
             _ => common.await,
         };
@@ -405,6 +413,24 @@ impl Service {
             Ok(Some(element)) => Ok(AdminResponse::Xml(crate::xml::write::compact(&element))),
             Ok(None) => Ok(AdminResponse::Done),
             Err(e) => Err((e.exit(), e.to_string())),
+        }
+    }
+
+    /// Whether queries are served from the local view, because no leader can confirm them soon.
+    fn lacks_leader(&self) -> bool {
+        use crate::raft::TwoNodePhase::{Fencing, Together};
+        let is_peer_lost = self.raft.two_node().is_some_and(|now| {
+            now.phase == Fencing || now.phase == Together && now.failure.is_some()
+        });
+        is_peer_lost
+            || self.is_isolated()
+            || self.is_undecided()
+            || crate::progress::leaderless_ms(&self.presence) > LEADER_WAIT_MS
+    }
+
+    async fn await_leader_loss(&self) {
+        while !self.lacks_leader() {
+            tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
         }
     }
 

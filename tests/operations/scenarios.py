@@ -243,6 +243,16 @@ def standby_leader(fencing):
     c.judge(5)
 
 
+@family("2:1 2:2 3:2")
+def queries(nodes, at):
+    """Agents read the CIB in their monitors, so a query must end soon after its node has lost contact."""
+    c = serving("broken", roles=["voter"] * int(nodes))
+    c.begin(*ALL)
+    c.cut(at)
+    for limit_s in (13, 3, 3, 3):
+        c[at].run(f"timeout {limit_s} cibadmin -Q && sleep 2")
+
+
 @family("USR2 KILL")
 def alone(signal):
     """The peer cannot be fenced, and then the survivor's daemon restarts."""
