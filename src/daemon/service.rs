@@ -407,7 +407,11 @@ impl Service {
 
     fn query(&self, caller: &Caller, command: &Command) -> Result<AdminResponse, Failure> {
         let mut command = command.clone();
-        let cib = self.local_cib();
+        let mut cib = self.local_cib();
+        // The loss cannot be committed without the peer.
+        if let Some(peer) = self.unfenced_peer().filter(|_| !self.is_isolated()) {
+            cib = coordinator::with_node_lost(&cib, peer);
+        }
         caller.set_origin(&mut command.origin, &cib);
         match cib::query(&cib, &command) {
             Ok(Some(element)) => Ok(AdminResponse::Xml(crate::xml::write::compact(&element))),
@@ -418,14 +422,17 @@ impl Service {
 
     /// Whether queries are served from the local view, because no leader can confirm them soon.
     fn lacks_leader(&self) -> bool {
-        use crate::raft::TwoNodePhase::{Fencing, Together};
-        let is_peer_lost = self.raft.two_node().is_some_and(|now| {
-            now.phase == Fencing || now.phase == Together && now.failure.is_some()
-        });
-        is_peer_lost
+        self.unfenced_peer().is_some()
             || self.is_isolated()
             || self.is_undecided()
             || crate::progress::leaderless_ms(&self.presence) > LEADER_WAIT_MS
+    }
+
+    /// Two-node mode: returns the peer if it is lost and not yet proven to be off.
+    fn unfenced_peer(&self) -> Option<NodeId> {
+        use crate::raft::TwoNodePhase::{Fencing, Together};
+        let now = self.raft.two_node()?;
+        (now.phase == Fencing || now.phase == Together && now.failure.is_some()).then_some(now.peer)
     }
 
     async fn await_leader_loss(&self) {
@@ -452,7 +459,7 @@ impl Service {
             return Err((
                 CrmExit::QUORUM,
                 format!(
-                    "changes are not possible now: {} {}",
+                    "changes are not possible on {} now: {}",
                     self.name,
                     text.unwrap_or_default()
                 ),

@@ -251,6 +251,7 @@ def queries(nodes, at):
     c.cut(at)
     for limit_s in (13, 3, 3, 3):
         c[at].run(f"timeout {limit_s} cibadmin -Q && sleep 2")
+    c[at].run(f"crm_mon -1 | grep 'Node host{3 - int(at)}: UNCLEAN'")
 
 
 @family("USR2 KILL")
