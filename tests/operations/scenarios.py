@@ -254,6 +254,18 @@ def queries(nodes, at):
     c[at].run(f"crm_mon -1 | grep 'Node host{3 - int(at)}: UNCLEAN'")
 
 
+@family("broken")
+def temporary_device(fencing):
+    """The survivor of two nodes cannot correct its device in the CIB, but can register another."""
+    c = serving(fencing, roles=TWO)
+    c.begin(2)
+    c.separate(1, 2)
+    need("the failure", lambda: c[1].succeeds("crm cluster status | grep 'could not be fenced'"))
+    c[1].run("stonith_admin --register spare -a fence_hook -o hook=/mnt/switch -o hook_arg=2 -o pcmk_host_list=host2")
+    c.await_takeover()
+    c.judge(3)
+
+
 @family("USR2 KILL")
 def alone(signal):
     """The peer cannot be fenced, and then the survivor's daemon restarts."""
