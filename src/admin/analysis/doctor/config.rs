@@ -51,8 +51,11 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
             kind: "no-fencing",
             object: "stonith-enabled".into(),
             what: "fencing is disabled".into(),
-            why: "A hung node cannot be proven dead: recovery waits for its run lease to expire, \
-                 and shared data is not protected.",
+            why: match input.cluster.is_some_and(|it| it.more["two_node"]["on"] == true) {
+                true => "In two-node mode, a failover then waits for `crm cluster confirm-off`.",
+                false => "A hung node cannot be proven dead: recovery waits for its run lease to \
+                          expire, and shared data is not protected.",
+            },
             command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
         });
         found.extend(check_unkillable_resources(input));
