@@ -84,6 +84,26 @@ fn mistakes_are_named(stage: &Stage<'_>) {
         expect(stage, &active, &line, 0, cause);
     }
 
+    for command in [
+        format!("crm -F resource param vip set ip {own}"),
+        format!("systole crm_resource -r vip -p ip -v {own}"),
+        format!("crm -F configure primitive bad ocf:heartbeat:IPaddr2 params ip={own}"),
+        format!(
+            "crm -F configure primitive bad ocf:systole:Addresses params addresses=10.77.0.101,{own}/24"
+        ),
+        format!(
+            "systole cibadmin -Q | sed s/10.77.0.100/{own}/ | systole cibadmin --replace --xml-pipe"
+        ),
+    ] {
+        expect(
+            stage,
+            &active,
+            &format!("! ({command})"),
+            0,
+            "nothing was changed",
+        );
+    }
+
     for (setting, cause) in [
         ("pcmk_reboot_action=of", "does not offer"),
         ("pcmk_reboot_action=on", "without fencing"),

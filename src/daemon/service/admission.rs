@@ -8,6 +8,8 @@
 //! rejected. So is a write that breaks the rules of pair mode, or whose result the parser would
 //! not read back.
 
+mod node_addresses;
+
 use std::collections::BTreeMap;
 
 use systole_admin::analysis::pair;
@@ -61,6 +63,7 @@ impl Service {
         check_parser_limits(&state.cib, command, state.schema_strictness())?;
         check_dependency_chains(&state.cib, command, state.schema_strictness())?;
         check_pair_mode(&state, command, needs_confirmation)?;
+        node_addresses::check(&state, command)?;
         Ok(request)
     }
 }
