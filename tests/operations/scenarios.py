@@ -232,11 +232,11 @@ def fencing_off(fault, at):
     assert not c.fenced, c.fenced
 
 
-@family("login")
-def standby_leader(fencing):
-    """The leader of two nodes could run nothing, so it must lose the fence race."""
-    c = serving(fencing, roles=TWO)
-    c.crm("-w node standby host1")
+@family("standby maintenance ban")
+def idle_leader(why):
+    """The leader of two nodes could not run the service, so it must lose the fence race."""
+    c = serving("login", roles=TWO)
+    c.crm("-w resource ban svc host1" if why == "ban" else f"-w node {why} host1")
     c.begin(1, keep=["svc"])
     c.separate(1, 2)
     need("the fencing", lambda: c.fenced, 60)

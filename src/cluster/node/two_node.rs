@@ -9,7 +9,7 @@ use crate::fencer::{self, RaceDelay};
 use crate::graph::{Action, Graph, Task};
 use crate::policy::{self, EffectiveOptions, facts::Facts};
 use crate::raft::TwoNodePhase as Phase;
-use crate::terms::{NodeId, NodeName, span};
+use crate::terms::{NodeId, NodeName, Verb, span};
 
 use super::devices;
 
@@ -48,10 +48,11 @@ pub(crate) fn build_fence_request(
 ) -> Result<fencer::Request, &'static str> {
     let (peer, name) = race.peer;
     let lost = coordinator::with_node_lost(cib, peer);
-    let policy::Outcome { graph, facts, .. } = policy::schedule(lost.root(), input);
-    let fencing = find_fencing(&graph, name);
+    let alone = policy::schedule(lost.root(), input);
+    let policy::Outcome { graph, facts, .. } = &alone;
+    let fencing = find_fencing(graph, name);
     if fencing.is_none() {
-        check_fencing_for_quorum(cib, &facts, race.peer)?;
+        check_fencing_for_quorum(cib, facts, race.peer)?;
     }
     let priority_ms = priority_delay_ms(fencing);
     let head_start_ms = match race.peer_is_off {
@@ -61,7 +62,7 @@ pub(crate) fn build_fence_request(
             input,
             race,
             priority_ms,
-            only_peer_may_serve(&facts, race),
+            should_yield(cib, input, race, &alone),
         ),
     };
     Ok(fencer::Request {
@@ -128,10 +129,30 @@ pub(crate) fn owns_unmanaged_resource(cib: &Cib, node: NodeId) -> bool {
     commitments.any(|it| it.on_loss == LeaseExpiryAction::Keep)
 }
 
-/// Whether this node is in standby and its peer is not.
-fn only_peer_may_serve(facts: &Facts, race: Race<'_>) -> bool {
-    let is_standby = |name: &NodeName| facts.nodes.iter().any(|it| it.name == *name && it.standby);
-    is_standby(race.me.1) && !is_standby(race.peer.1)
+/// Whether this node would take over nothing, and the peer would run more services alone. Losing
+/// the race then delays no recovery, and winning it would stop services.
+fn should_yield(cib: &Cib, input: &policy::Input, race: Race<'_>, alone: &policy::Outcome) -> bool {
+    fn services_on<'a>(
+        outcome: &'a policy::Outcome,
+        name: &'a NodeName,
+    ) -> impl Iterator<Item = &'a policy::facts::Rsc> {
+        let facts = &outcome.facts;
+        let placed = outcome.placed.iter();
+        let here = placed.filter(move |(_, at)| at.is_some_and(|at| facts.nodes[at].name == *name));
+        here.map(|(rsc, _)| &facts.rscs[*rsc])
+            .filter(|it| !it.flags.fence_device)
+    }
+    let is_here = |at: &policy::NodeIdx| alone.facts.nodes[*at].name == *race.me.1;
+    let takes_over = services_on(alone, race.me.1).any(|it| !it.active.iter().any(is_here));
+    let promotes = alone
+        .graph
+        .actions()
+        .any(|it| it.task == Task::Resource(Verb::Promote));
+    if takes_over || promotes {
+        return false;
+    }
+    let peer_alone = policy::schedule(coordinator::with_node_lost(cib, race.me.0).root(), input);
+    services_on(alone, race.me.1).count() < services_on(&peer_alone, race.peer.1).count()
 }
 
 /// Returns how long this node waits, beyond the configured delays, so that a fence race has one

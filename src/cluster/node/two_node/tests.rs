@@ -145,18 +145,34 @@ fn peer_whose_shutdown_notice_was_lost_is_fenced_only_if_it_runs_nothing() {
 }
 
 #[test]
-fn node_in_standby_lets_its_peer_fence_first() {
-    // The nodes in standby, and the seconds that h1 and h2 wait.
-    for (standby, expected) in [("1", [20, 10]), ("2", [0, 10]), ("12", [0, 10])] {
-        let text = standby.chars().fold(cib_text("", &[""]), |text, id| {
-            let pair = pairs(&format!("n{id}"), "standby=on");
-            let set = format!("<instance_attributes id='n{id}'>{pair}</instance_attributes>");
-            text.replace(&format!("'h{id}'/>"), &format!("'h{id}'>{set}</node>"))
-        });
+fn leader_that_would_take_over_nothing_lets_its_peer_fence_first() {
+    let service = "<primitive id='db' class='ocf' provider='x' type='S'/></resources>";
+    let history = "<lrm id='2'><lrm_resources><lrm_resource id='db' class='ocf' provider='x' type='S'>\
+        <lrm_rsc_op id='db_last_0' operation='start' call-id='1' rc-code='0' op-status='0' interval='0'/>\
+        </lrm_resource></lrm_resources>";
+    let text = (cib_text("", &[""]).replace("</resources>", service))
+        .replace("<lrm id='2'><lrm_resources/>", history);
+    let with = |node: u8, attribute| {
+        let set = format!(
+            "<instance_attributes id='n'>{}</instance_attributes>",
+            pairs("n", attribute)
+        );
+        text.replace(&format!("'h{node}'/>"), &format!("'h{node}'>{set}</node>"))
+    };
+    let ban =
+        "<constraints><rsc_location id='l' rsc='db' node='h1' score='-INFINITY'/></constraints>";
+    // The seconds that h1 and h2 wait.
+    for (text, expected) in [
+        (text.clone(), [0, 10]),
+        (with(1, "standby=on"), [20, 10]),
+        (with(1, "maintenance=true"), [20, 10]),
+        (text.replace("<constraints/>", ban), [20, 10]),
+        (with(2, "standby=on"), [0, 10]),
+    ] {
         let added = [1, 2].map(|me| match request_of(me, &text).expect("fenced").delay {
             fencer::PriorityDelay::Add(ms) => ms / 1000,
             _ => 0,
         });
-        assert_eq!(added, expected, "{standby}");
+        assert_eq!(added, expected, "{text}");
     }
 }
