@@ -1,6 +1,6 @@
 """Fault scenarios, named FAMILY:ARGUMENT:... host1 leads, and the service is on host2 unless an argument says otherwise."""
 
-from time import sleep
+from time import sleep, time
 
 from hosts import SHARED, need, within
 from ledger import Judged, primitive, runs, switch, where
@@ -264,6 +264,22 @@ def temporary_device(fencing):
     c[1].run("stonith_admin --register spare -a fence_hook -o hook=/mnt/switch -o hook_arg=2 -o pcmk_host_list=host2")
     c.await_takeover()
     c.judge(3)
+
+
+@family("1 2")
+def wrong_confirmation(last):
+    """The node that ran alone is confirmed as off, and returns. It must disturb nothing."""
+    first = 3 - int(last)
+    c = serving("power", "quick", roles=TWO)
+    for at in (first, last):
+        c[at].run("systemctl stop systole; sleep 3")
+    c[first].run(f"systemctl start systole; sleep 2; crm -F cluster confirm-off host{last}")
+    need("the service", lambda: where("svc"))
+    c.began, c.victims, c.kept = time(), [], ["svc"]
+    c[last].run("systemctl start systole")
+    c.judge(30)
+    c[last].run("crm cluster status | grep 'stopped permanently'")
+    c[first].run("crm_attribute -n note -v 1")
 
 
 @family("USR2 KILL")

@@ -709,7 +709,7 @@ impl Inner {
     ) -> Reply {
         let is_from_sender =
             |vote: &super::type_config::Vote| vote.leader_id.voted_for == Some(from);
-        if !self.two_node.is_raft_enabled()
+        if !self.two_node.admits(from)
             && !matches!(message, Message::Hello(_) | Message::SupportedLevel(_))
         {
             return Reply::Refused(format!(

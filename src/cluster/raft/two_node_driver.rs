@@ -33,6 +33,10 @@ const INITIAL_LOSS_TIMEOUT_MS: u64 = 5_000;
 /// A peer is made a voter again only if it responded within this time.
 const RECENT_RESPONSE_MS: u64 = 1_000;
 
+/// The terms that a manual confirmation skips. If it was wrong, the peer became the sole voter in a
+/// term that this node has not seen, and this node must still count as the later one.
+const CONFIRMATION_TERM_MARGIN: u64 = 100;
+
 /// How long a poll or a shutdown notice waits for its response. Further polls are sent meanwhile.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a shutdown notice waits if the peer has no vote, and is probably down.
@@ -70,7 +74,7 @@ pub struct PeerLoss {
 pub(super) struct TwoNode {
     protocol: Mutex<TwoNodeState>,
     /// Whether Raft traffic is allowed.
-    gate: Arc<AtomicBool>,
+    gate: Arc<Gate>,
     /// When the peer last responded to a request.
     last_response: AtomicU64,
     /// How long the peer may be unresponsive before it is fenced.
@@ -78,6 +82,24 @@ pub(super) struct TwoNode {
     effects: mpsc::UnboundedSender<Effect>,
     request_sender: mpsc::UnboundedSender<TwoNodeRequest>,
     request_receiver: Mutex<Option<mpsc::UnboundedReceiver<TwoNodeRequest>>>,
+}
+
+/// Which Raft traffic is allowed.
+#[derive(Default)]
+struct Gate {
+    is_closed: AtomicBool,
+    /// A sole voter's peer that has not denied being one too. The two logs would overwrite each other.
+    rival: Mutex<Option<NodeId>>,
+}
+
+impl Gate {
+    fn rival(&self) -> MutexGuard<'_, Option<NodeId>> {
+        self.rival.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn admits(&self, node: NodeId) -> bool {
+        !self.is_closed.load(Ordering::SeqCst) && *self.rival() != Some(node)
+    }
 }
 
 struct TwoNodeState {
@@ -140,7 +162,7 @@ impl TwoNode {
         };
         let two_node = Self {
             protocol: Mutex::new(protocol),
-            gate: Arc::new(AtomicBool::new(true)),
+            gate: Arc::default(),
             last_response: AtomicU64::new(Mono::now().0),
             loss_timeout_ms: AtomicU64::new(INITIAL_LOSS_TIMEOUT_MS),
             effects,
@@ -152,7 +174,12 @@ impl TwoNode {
 
     /// Returns whether Raft may send messages, campaign and lead.
     pub(super) fn is_raft_enabled(&self) -> bool {
-        self.gate.load(Ordering::SeqCst)
+        !self.gate.is_closed.load(Ordering::SeqCst)
+    }
+
+    /// Returns whether Raft may exchange messages with this node.
+    pub(super) fn admits(&self, node: NodeId) -> bool {
+        self.gate.admits(node)
     }
 
     /// Returns the phase of the state machine.
@@ -176,10 +203,20 @@ impl TwoNode {
     fn step(&self, protocol: &mut TwoNodeState, event: Event) -> Result<(), String> {
         let before = protocol.machine.phase();
         let mut effects = Vec::new();
+        let is_peer_sole = match &event {
+            Event::Asked(hello) | Event::Answered(hello) => {
+                Some(hello.state == ReportedState::Sole)
+            }
+            _ => None,
+        };
         let result = protocol.machine.step(event, &mut effects);
-        self.gate
-            .store(protocol.machine.is_raft_enabled(), Ordering::SeqCst);
         let now = protocol.machine.phase();
+        if now != before || is_peer_sole.is_some() {
+            let is_rival = now == Phase::Alone && is_peer_sole != Some(false);
+            *self.gate.rival() = protocol.peer.filter(|_| is_rival);
+        }
+        let is_closed = !protocol.machine.is_raft_enabled();
+        self.gate.is_closed.store(is_closed, Ordering::SeqCst);
         if now != before {
             tracing::info!("the two-node phase changed from {before:?} to {now:?}");
             protocol.update_succession();
@@ -199,7 +236,7 @@ impl TwoNode {
 /// See [`TwoNode::gated_transport`].
 pub(super) struct GatedTransport {
     ungated_transport: Arc<dyn Transport>,
-    gate: Arc<AtomicBool>,
+    gate: Arc<Gate>,
 }
 
 #[async_trait::async_trait]
@@ -209,12 +246,12 @@ impl Transport for GatedTransport {
             to,
             why: "this node is waiting for its peer".into(),
         };
-        if !self.gate.load(Ordering::SeqCst) {
+        if !self.gate.admits(to) {
             return Err(blocked());
         }
         let response = self.ungated_transport.raft(to, message).await;
         // Discard a response that arrives after Raft traffic was blocked.
-        if !self.gate.load(Ordering::SeqCst) {
+        if !self.gate.admits(to) {
             return Err(TransportError::Lost {
                 to,
                 why: "this node is waiting for its peer".into(),
@@ -620,6 +657,13 @@ impl Inner {
         };
         let Some(proof) = proof else {
             return Err(Error::Refused("no proof that the peer is down".into()));
+        };
+        let peers_term = match proof {
+            PeerDownProof::Human(_) => {
+                peers_term.max(self.log.highest_term().load(Ordering::SeqCst))
+                    + CONFIRMATION_TERM_MARGIN
+            }
+            _ => peers_term,
         };
         self.instances.begin_restart();
         let old = self.core();
