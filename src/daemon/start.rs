@@ -480,6 +480,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     // The next daemon would know nothing of the shutdown.
     reload.abort();
     is_shutting_down.store(true, Ordering::Relaxed);
+    raft.begin_shutdown();
     let _ = router_requests.send(RouterRequest::ShuttingDown);
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     let (mut outcome, stopping_since) = (stop::ShutdownOutcome::Clean, Mono::now());
@@ -512,17 +513,19 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         presence.snapshot().incarnation,
         timing.leave.saturating_sub(used),
     );
-    stop::depart(&raft, incarnation, limit, |reason| {
+    let report = |reason: &str| {
         tracing::info!("{reason}");
         shutdown_handle.set_wait_reason(reason);
-    })
-    .await;
+    };
+    stop::depart(&raft, incarnation, limit, report).await;
     // Without the record, the peer would treat the exit like a fencing, and drop shutdown locks.
     let is_idle = executor.status().active.is_empty();
     let is_recorded = outcome == stop::ShutdownOutcome::Clean
         && (!is_idle || stop::has_shutdown_request(&raft.local().cib, me))
         && stop::await_recorded_exit(&raft, me).await;
+    let is_peer_stopping = stop::await_stopping_peer(&raft, limit, report).await;
     if raft.leadership().borrow().mine
+        && !is_peer_stopping
         && raft.local().members.len() > 1
         && let Err(e) = raft.step_down(None).await
     {

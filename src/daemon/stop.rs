@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 pub(super) use commitments::find_unfulfilled;
-pub(super) use departure::depart;
+pub(super) use departure::{await_stopping_peer, depart};
 pub use tool::StopArgs;
 pub use tool::stop;
 pub(super) use tool::{DEFAULT_TIMEOUT, stop_daemon};

@@ -282,6 +282,25 @@ def wrong_confirmation(last):
     c[first].run("crm_attribute -n note -v 1")
 
 
+@family("1:1 1:2 2:1 2:2 2:2:all")
+def joint_shutdown(at, first, how=None):
+    """Both nodes shut down together, so neither has run alone, and each waits for the other."""
+    c = serving("power", at=at, roles=TWO)
+    c.begin()
+    if how:
+        c.crm("cluster stop --all")
+    for host in c.hosts:
+        host.run("systemctl stop --no-block systole")
+    need("the exits", lambda: not any(it.succeeds("pgrep -f '^[^ ]+ daemon'") for it in c.hosts), 14)
+    assert all(it.is_clean for it in runs()), "a service was killed"
+    c[first].run("systemctl start systole; sleep 3; crm cluster status | grep 'waiting for peer'")
+    c[3 - int(first)].run("systemctl start systole")
+    if how:
+        need("the start", lambda: c[1].succeeds("crm cluster start --all"))
+    c.kept = []
+    c.judge(12)
+
+
 @family("USR2 KILL")
 def alone(signal):
     """The peer cannot be fenced, and then the survivor's daemon restarts."""

@@ -102,6 +102,14 @@ impl Gate {
     }
 }
 
+/// Which nodes are shutting down, if this one is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Departure {
+    None,
+    ThisNode,
+    Both,
+}
+
 struct TwoNodeState {
     machine: Machine,
     peer: Option<NodeId>,
@@ -122,6 +130,7 @@ struct TwoNodeState {
     sent: u64,
     /// The number of the latest request that was answered. Responses to earlier ones are outdated.
     answered: u64,
+    departure: Departure,
     watch: PeerWatch,
     succession: Option<succession::SuccessionFile>,
 }
@@ -157,6 +166,7 @@ impl TwoNode {
             peer_restarts: 0,
             sent: 0,
             answered: 0,
+            departure: Departure::None,
             watch: PeerWatch::default(),
             succession: None,
         };
@@ -332,6 +342,13 @@ impl Raft {
         two_node.step(&mut protocol, Event::Confirmed(user.into()))
     }
 
+    /// Call this when a shutdown begins. From then on, the peer's shutdown notice does not make this
+    /// node the sole voter, which would not wait for the peer at its next start.
+    #[doc(hidden)]
+    pub fn begin_shutdown(&self) {
+        self.inner.two_node.lock_state().departure = Departure::ThisNode;
+    }
+
     /// Tells the peer that this node is shutting down, so that it need not be fenced. Call this
     /// after all managed resources have been moved away.
     pub async fn leave(&self) {
@@ -339,7 +356,7 @@ impl Raft {
         let (peer, limit) = {
             let mut protocol = inner.two_node.lock_state();
             let limit = match protocol.machine.phase() {
-                Phase::Together => RESPONSE_TIMEOUT,
+                Phase::Together if protocol.departure != Departure::Both => RESPONSE_TIMEOUT,
                 _ => COURTESY_NOTICE_TIMEOUT,
             };
             let _ = inner.two_node.step(&mut protocol, Event::Leave);
@@ -549,6 +566,14 @@ impl Inner {
 
     fn record_peer_hello(&self, protocol: &mut TwoNodeState, event: Event, hello: Hello) {
         protocol.peers_term = protocol.peers_term.max(hello.term);
+        if protocol.departure != Departure::None {
+            // The protocol tolerates the loss of any message.
+            if hello.state == ReportedState::Leaving {
+                protocol.departure = Departure::Both;
+                return;
+            }
+            protocol.departure = Departure::ThisNode;
+        }
         let incarnation = protocol.machine.peer_incarnation();
         let is_request = matches!(event, Event::Asked(_));
         let _ = self.two_node.step(protocol, event);

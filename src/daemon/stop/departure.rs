@@ -9,8 +9,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::RECORD_TIMEOUT;
 use crate::clock::Mono;
-use crate::lifecycle::{Record, Transition};
-use crate::raft::{self, Raft};
+use crate::coordinator::state_of;
+use crate::lifecycle::{Record, Transition, has_requested_shutdown};
+use crate::raft::{self, Raft, TwoNodePhase};
 use crate::terms::NodeId;
 
 /// Interval between two checks of the lifecycle record.
@@ -57,6 +58,39 @@ pub(crate) async fn depart(
         }
         let acknowledged_at = raft.quorum_age_ms().map(|ms| Mono::now().minus(ms));
         led_at = led_at.max(acknowledged_at.unwrap_or_else(|| raft.last_leader_contact()));
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Two-node mode: waits until a peer that is shutting down too has stopped its resources, at most for
+/// `limit`. Returns whether it is shutting down.
+pub(crate) async fn await_stopping_peer(
+    raft: &Raft,
+    limit: Duration,
+    report: impl FnOnce(&str),
+) -> bool {
+    let (began, mut report) = (Instant::now(), Some(report));
+    loop {
+        let Some(status) = raft
+            .two_node()
+            .filter(|it| it.phase == TwoNodePhase::Together)
+        else {
+            return false;
+        };
+        let local = raft.local();
+        let Some(state) = state_of(&local.cib, status.peer).filter(|it| has_requested_shutdown(it))
+        else {
+            return false;
+        };
+        let is_done = state.get("expected") == Some("down");
+        if is_done || status.silent_ms > LEADERLESS_LIMIT_MS || began.elapsed() >= limit {
+            return true;
+        }
+        if let Some(report) = report.take() {
+            report(
+                "both nodes are shutting down: staying until the peer has stopped its resources",
+            );
+        }
         sleep(POLL_INTERVAL).await;
     }
 }

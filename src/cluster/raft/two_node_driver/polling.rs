@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{Event, Inner, Mono, NodeId, Phase, RESPONSE_TIMEOUT, Raft, TwoNodeState};
+use super::{Departure, Event, Inner, Mono, NodeId, Phase, RESPONSE_TIMEOUT, Raft, TwoNodeState};
 
 /// Delay before retrying a failed fencing attempt.
 const FENCING_RETRY_DELAY_MS: u64 = 5_000;
@@ -181,6 +181,9 @@ impl Inner {
             if protocol.machine.phase() == Phase::Together {
                 protocol.failed = None;
             }
+            return;
+        }
+        if protocol.departure == Departure::Both {
             return;
         }
         // Without its disk this node could not continue alone, but the peer may.
