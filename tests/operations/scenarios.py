@@ -2,7 +2,7 @@
 
 from time import sleep, time
 
-from hosts import SHARED, need, within
+from hosts import SHARED, need, sh, within
 from ledger import Judged, primitive, runs, switch, where
 
 NAMES, FAMILIES = [], {}
@@ -299,6 +299,22 @@ def joint_shutdown(at, first, how=None):
         need("the start", lambda: c[1].succeeds("crm cluster start --all"))
     c.kept = []
     c.judge(12)
+
+
+@family("power")
+def superseded(fencing):
+    """After a wrong confirmation, the peer returns without a network. It must stop the service once they meet."""
+    c = serving(fencing, "quick", roles=TWO)
+    for at in (1, 2):
+        c[at].run("systemctl stop systole; sleep 3")
+    c[1].run("systemctl start systole; sleep 2; crm -F cluster confirm-off host2")
+    sh("bridge link set dev host2 state 0")
+    c[2].run("systemctl start systole")
+    need("both instances", lambda: len(where("svc")) == 2, 40)
+    sh("bridge link set dev host2 state 3")
+    need("the stop", lambda: where("svc") == ["host1"], 20)
+    sleep(10)
+    assert where("svc") == ["host1"] and not c.fenced, (where("svc"), c.fenced)
 
 
 @family("USR2 KILL")

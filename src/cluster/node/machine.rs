@@ -204,6 +204,12 @@ impl Machine {
         if self.update_options(now) {
             self.apply_cib(now, true, effects);
         }
+        // The peer runs the resources too, whatever this node's lease and options allow.
+        if now.two_node == Some(TwoNodePhase::Superseded)
+            && !self.authority_inputs.leaving_without_cluster
+        {
+            self.shut_down_without_cluster(now, effects);
+        }
         match event {
             Event::Began => self.on_start(now, effects),
             Event::Members(members) => self.on_members_changed(now, members, effects),
