@@ -5,6 +5,7 @@
     reason = "the tests start the program as a daemon does"
 )]
 
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -35,7 +36,7 @@ fn stop_and_leave_guards(node: &mut Node, program: &Path, count: usize) -> Vec<C
     let guards = (0..count).map(|_| command.spawn().expect("it starts"));
     let guards = guards.collect();
     until("a guard listens", || {
-        std::os::unix::net::UnixStream::connect(node.home().join("guard.sock")).is_ok()
+        UnixStream::connect(node.home().join("guard.sock")).is_ok()
     });
     guards
 }
@@ -88,7 +89,20 @@ fn start_keeps_a_guard_with_resources_although_the_settings_differ() {
     assert!(!is_armed());
 }
 
-/// On a slow host, those releases left surplus guards, which get the lock before a new one.
+/// Whether the guard that listens runs this build.
+fn is_current_guard_active(node: &Node) -> bool {
+    let program = active_guard(node).map(|pid| format!("/proc/{}/exe", pid.as_raw_nonzero()));
+    let program = program.and_then(|it| std::fs::read_link(it).ok());
+    program == Path::new(SYSTOLE).canonicalize().ok()
+}
+
+fn active_guard(node: &Node) -> Option<Pid> {
+    let stream = UnixStream::connect(node.home().join("guard.sock")).ok()?;
+    Some(rustix::net::sockopt::socket_peercred(stream).ok()?.pid)
+}
+
+/// On a slow host, those releases left surplus guards, which may get the lock before a new one or
+/// after it.
 #[test]
 fn upgrade_replaces_each_waiting_guard_of_an_earlier_release() {
     for release in released().into_iter().take(1) {
@@ -96,12 +110,24 @@ fn upgrade_replaces_each_waiting_guard_of_an_earlier_release() {
         let program = node.dir.path().join("released");
         unpack_program(&release, &program);
         let mut guards = stop_and_leave_guards(&mut node, &program, 3);
+        let mut waiting = guards.iter().map(Pid::from_child);
+        let late = waiting.find(|it| active_guard(&node) != Some(*it));
+        let late = late.expect("two are waiting");
+        kill_process(late, Signal::STOP).expect("it runs");
         start(&mut node);
+        until("a new guard is active", || is_current_guard_active(&node));
+        // Gives the daemon time to see that guard, which it checks after 2 s.
+        std::thread::sleep(Duration::from_secs(3));
+        kill_process(late, Signal::CONT).expect("it is stopped");
         until("the released guards have exited", || {
-            guards.iter_mut().all(has_exited)
+            let is_done = guards.iter_mut().all(has_exited);
+            if !is_done && is_current_guard_active(&node) {
+                active_guard(&node).map(|it| kill_process(it, Signal::KILL));
+            }
+            is_done
         });
-        until("one guard runs", || {
-            one_node::guards_of(&node.home()).len() == 1
+        until("one new guard runs", || {
+            one_node::guards_of(&node.home()).len() == 1 && is_current_guard_active(&node)
         });
     }
 }

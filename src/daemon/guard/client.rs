@@ -219,11 +219,12 @@ impl GuardClient {
         false
     }
 
-    /// Makes the guard exit so that a new one can take its place.
-    pub(crate) fn request_exit(&mut self) {
+    /// Makes the guard exit so that a new one can take its place. Returns whether the request was sent.
+    pub(crate) fn request_exit(&mut self) -> bool {
         self.request::<()>(b"?", &GuardMessage::Successor);
-        let _ = self.send_message(&GuardMessage::Bye);
+        let is_sent = self.send_message(&GuardMessage::Bye).is_ok();
         self.stream = None;
+        is_sent
     }
 
     /// Returns the guard's watchdog status. Returns `None` if there is no watchdog, no guard, or a

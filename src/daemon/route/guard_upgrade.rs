@@ -12,8 +12,8 @@ use crate::{node, policy};
 /// How long a node must have been idle before its guard is replaced.
 const IDLE_MS: u64 = 2_000;
 
-/// The progress of the replacement. It ends only when a current guard is connected, because a
-/// waiting guard of an earlier release can get the lock before the new one.
+/// The progress of the replacement. Each guard is checked, because a waiting guard of an earlier
+/// release can get the lock before a new one, or after it.
 #[derive(Debug)]
 pub(crate) struct GuardUpgrade {
     /// The binary that a new guard runs.
@@ -21,9 +21,8 @@ pub(crate) struct GuardUpgrade {
     /// Start of the current idle period. The node is idle while it is a member and runs no
     /// operations other than recurring monitors.
     idle_since: Option<Mono>,
-    /// The guard that was last asked to exit. With a `nowayout` watchdog, it stays.
-    dismissed_pid: Option<i32>,
-    is_done: bool,
+    /// The guard that was last found current or asked to exit. With a `nowayout` watchdog, it stays.
+    checked_pid: Option<i32>,
 }
 
 impl GuardUpgrade {
@@ -31,8 +30,7 @@ impl GuardUpgrade {
         Self {
             program,
             idle_since: None,
-            dismissed_pid: None,
-            is_done: false,
+            checked_pid: None,
         }
     }
 }
@@ -40,7 +38,9 @@ impl GuardUpgrade {
 impl Router {
     pub(super) fn upgrade_guard(&mut self, is_busy: bool) {
         let upgrade = &mut self.guard_upgrade;
-        if upgrade.is_done {
+        let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
+        let pid = guard_client().guard_pid();
+        if pid.is_none() || pid == upgrade.checked_pid {
             return;
         }
         let (now, view) = (Mono::now(), self.presence.snapshot());
@@ -53,24 +53,23 @@ impl Router {
             return;
         }
         upgrade.idle_since = None;
-        let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
-        let pid = guard_client().guard_pid();
-        if pid.is_none() || pid == upgrade.dismissed_pid {
-            return;
-        }
         // If the binary was replaced again, no new guard would match this daemon.
         let is_outdated = guard_client().is_outdated();
-        upgrade.is_done = !(is_outdated && guard_client().runs_other_than(&upgrade.program));
+        if !(is_outdated && guard_client().runs_other_than(&upgrade.program)) {
+            upgrade.checked_pid = pid;
+            return;
+        }
         // A guard without a journal is the only record of what runs here until the probes end,
         // and they may be queued behind a slow action on another node.
-        if upgrade.is_done || awaits_probes(self.node.cib(), &self.name) {
+        if awaits_probes(self.node.cib(), &self.name) {
             return;
         }
         tracing::info!("replacing the guard, which runs an earlier binary");
-        upgrade.dismissed_pid = pid;
         self.new_guard_at = now;
         (self.new_guard)();
-        guard_client().request_exit();
+        if guard_client().request_exit() {
+            upgrade.checked_pid = pid;
+        }
     }
 }
 
