@@ -370,12 +370,13 @@ fn late_renewal_reopens_the_gate() {
             .for_each(|host| stage.lab.cut_from_hosts(host).unwrap());
         let is_closed = || local_answers(stage) == [false; 2];
         stage.cluster.wait("the lapse", 30_000, is_closed).unwrap();
-        // The holder returns first, so that the others cannot form a majority without it.
-        for host in ["host2", "host1", "host3"] {
+        for host in ["host2", "host1"] {
             stage.lab.heal(host).unwrap();
         }
         let is_open = || local_answers(stage) == [true; 2];
         stage.cluster.wait("the renewal", 30_000, is_open).unwrap();
+        // Any earlier, it could reach host1 before the holder does, and form a majority without it.
+        stage.lab.heal("host3").unwrap();
         stage.cluster.await_all_online(60_000).unwrap();
         assert_eq!(stage.active(), "host2");
         assert_eq!(additions(), before, "the address was started again");
