@@ -1,6 +1,7 @@
 //! The daemon's main loop. It feeds one event at a time to the node state machine (`node::Machine`)
 //! and performs the resulting effects in order before taking the next event.
 
+mod cluster_link;
 mod guard_upgrade;
 mod inherited;
 mod perform;
@@ -204,6 +205,8 @@ impl Router {
                 }
                 Input::TwoNode(two_node_request) => {
                     self.report_peer_restarts().await;
+                    let own = super::addresses::member_addresses(&self.raft.local(), self.me);
+                    self.node.set_cluster_link(cluster_link::read(&own).await);
                     self.node.set_peer_overdue_ms(self.raft.peer_overdue_ms());
                     self.step(Event::Want(two_node_request)).await;
                 }

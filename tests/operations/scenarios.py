@@ -243,6 +243,22 @@ def idle_leader(why):
     c.judge(5)
 
 
+@family("cable:1 cable:2 interface:2 address:2")
+def disconnected_leader(fault, at):
+    """The leader of two nodes reaches the fence device but no client, so it must lose the fence race."""
+    c = serving("login", at=at, roles=TWO)
+    c.load("primitive vip ocf:heartbeat:IPaddr2 params ip=192.0.2.100\ncolocation together inf: vip svc")
+    need("the address", lambda: c.holder("192.0.2.100") is c[at])
+    c.begin(1, keep=["svc"] * (at == "2"))
+    if fault == "cable":
+        c.cut(1)
+    else:
+        c[1].run("ip link set eth0 down" if fault == "interface" else "ip address flush eth0")
+    need("the fencing", lambda: c.fenced, 60)
+    c.judge(5)
+    need("the address", lambda: c.holder("192.0.2.100") is c[2])
+
+
 @family("2:1 2:2 3:2")
 def queries(nodes, at):
     """Agents read the CIB in their monitors, so a query must end soon after its node has lost contact."""

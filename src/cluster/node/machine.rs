@@ -83,6 +83,8 @@ pub struct Machine {
     peer_restarts: u64,
     /// See [`Self::set_peer_overdue_ms`].
     peer_overdue_ms: u64,
+    /// See [`Self::set_cluster_link`].
+    cluster_link: super::two_node::ClusterLink,
     /// Two-node mode: the peer was being fenced at the last tick.
     is_fencing_peer: bool,
     /// See [`Self::begin_shutdown`].
@@ -142,6 +144,7 @@ impl Machine {
             keeps_while_waiting: false,
             peer_restarts: 0,
             peer_overdue_ms: 0,
+            cluster_link: super::two_node::ClusterLink::Up,
             is_fencing_peer: false,
             is_shutting_down: false,
             watchdogs: BTreeMap::new(),

@@ -9,7 +9,7 @@ use crate::fencer::{self, RaceDelay};
 use crate::graph::{Action, Graph, Task};
 use crate::policy::{self, EffectiveOptions, facts::Facts};
 use crate::raft::TwoNodePhase as Phase;
-use crate::terms::{NodeId, NodeName, Verb, span};
+use crate::terms::{NodeId, NodeName, Role, Verb, span};
 
 use super::devices;
 
@@ -23,6 +23,19 @@ const TURN_TOLERANCE_MS: u64 = 2_000;
 /// Default fencing timeout, in milliseconds.
 const DEFAULT_FENCING_TIMEOUT_MS: u64 = 60_000;
 
+/// The state of the interfaces on which this node reaches its peer.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ClusterLink {
+    /// One of them works, or their state is unknown.
+    #[default]
+    Up,
+    /// None works. With a direct cable, the fault may be the peer's.
+    Down,
+    /// None works, and one has a further address, which its clients cannot reach either.
+    DownForClients,
+}
+
 /// The two nodes, when the peer has stopped responding.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Race<'a> {
@@ -33,6 +46,7 @@ pub(crate) struct Race<'a> {
     pub(crate) peer_is_off: bool,
     /// Time since the loss timeout ended. A stall or a failed attempt makes a node late.
     pub(crate) late_ms: u64,
+    pub(crate) link: ClusterLink,
 }
 
 /// Builds the fencing request that the policy engine would schedule if the peer were lost,
@@ -57,13 +71,7 @@ pub(crate) fn build_fence_request(
     let priority_ms = priority_delay_ms(fencing);
     let head_start_ms = match race.peer_is_off {
         true => 0,
-        false => head_start_ms(
-            cib,
-            input,
-            race,
-            priority_ms,
-            should_yield(cib, input, race, &alone),
-        ),
+        false => head_start_ms(cib, input, race, priority_ms, &alone),
     };
     Ok(fencer::Request {
         term: None,
@@ -131,7 +139,12 @@ pub(crate) fn owns_unmanaged_resource(cib: &Cib, node: NodeId) -> bool {
 
 /// Whether this node would take over nothing, and the peer would run more services alone. Losing
 /// the race then delays no recovery, and winning it would stop services.
-fn should_yield(cib: &Cib, input: &policy::Input, race: Race<'_>, alone: &policy::Outcome) -> bool {
+fn is_useless_alone(
+    cib: &Cib,
+    input: &policy::Input,
+    race: Race<'_>,
+    alone: &policy::Outcome,
+) -> bool {
     fn services_on<'a>(
         outcome: &'a policy::Outcome,
         name: &'a NodeName,
@@ -155,6 +168,18 @@ fn should_yield(cib: &Cib, input: &policy::Input, race: Race<'_>, alone: &policy
     services_on(alone, race.me.1).count() < services_on(&peer_alone, race.peer.1).count()
 }
 
+/// Whether the peer has more promoted instances than this node, or as many and more services.
+fn is_peer_busier(facts: &Facts, race: Race<'_>) -> bool {
+    let load = |name: &NodeName| {
+        let node = facts.nodes.iter().filter(|it| it.name == *name);
+        let running = node.flat_map(|it| &it.running).map(|it| &facts.rscs[*it]);
+        let services = running.filter(|it| !it.flags.fence_device);
+        let promoted = services.clone().filter(|it| it.role == Role::Promoted);
+        (promoted.count(), services.count())
+    };
+    load(race.me.1) < load(race.peer.1)
+}
+
 /// Returns how long this node waits, beyond the configured delays, so that a fence race has one
 /// winner. Both nodes compare the same two delays. // rules/cluster §16.4
 fn head_start_ms(
@@ -162,7 +187,7 @@ fn head_start_ms(
     input: &policy::Input,
     race: Race<'_>,
     priority_ms: u64,
-    yields: bool,
+    alone: &policy::Outcome,
 ) -> u64 {
     let delay = |by: &NodeName, target: &NodeName| {
         RaceDelay::against(target, &devices::fencer_config_event(cib, by, input, |_| 0))
@@ -188,6 +213,13 @@ fn head_start_ms(
         true => configured_lead_ms.max(HEAD_START_MS),
         false => configured_lead_ms,
     };
+    let yields = is_useless_alone(cib, input, race, alone)
+        || match race.link {
+            ClusterLink::Up => false,
+            // Configured delays say which node is to survive the failure of a direct cable.
+            ClusterLink::Down => configured_lead_ms == 0 && is_peer_busier(&alone.facts, race),
+            ClusterLink::DownForClients => true,
+        };
     match is_slower || configured_lead_ms == 0 && race.peer_was_leader {
         true => lead_ms - configured_lead_ms + wait_for_turn_ms(race.late_ms, lead_ms, false),
         false => wait_for_turn_ms(race.late_ms, lead_ms, yields),

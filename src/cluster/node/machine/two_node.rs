@@ -29,6 +29,12 @@ impl Machine {
         self.peer_overdue_ms = ms;
     }
 
+    /// Sets the state of this node's interfaces. Call this before each [`super::Event::Want`].
+    #[doc(hidden)]
+    pub fn set_cluster_link(&mut self, link: two_node::ClusterLink) {
+        self.cluster_link = link;
+    }
+
     /// Call this when the node begins to shut down.
     #[doc(hidden)]
     pub fn begin_shutdown(&mut self) {
@@ -72,6 +78,7 @@ impl Machine {
             peer_was_leader: led,
             peer_is_off: self.is_peer_off(),
             late_ms: self.peer_overdue_ms,
+            link: self.cluster_link,
         };
         let mut request =
             match two_node::build_fence_request(&now.cib, &now.policy_input(), race, number) {

@@ -43,6 +43,15 @@ fn request_of(me: u8, text: &str) -> Result<fencer::Request, &'static str> {
 }
 
 fn late_request_of(me: u8, text: &str, late_ms: u64) -> Result<fencer::Request, &'static str> {
+    request_with(me, text, late_ms, ClusterLink::Up)
+}
+
+fn request_with(
+    me: u8,
+    text: &str,
+    late_ms: u64,
+    link: ClusterLink,
+) -> Result<fencer::Request, &'static str> {
     let cib = Cib::parse(text, &Limits::default()).expect("valid XML");
     let peer = 3 - me;
     let names = [me, peer].map(|id| NodeName::from(format!("h{id}")));
@@ -52,6 +61,7 @@ fn late_request_of(me: u8, text: &str, late_ms: u64) -> Result<fencer::Request, 
         peer_was_leader: peer == 1,
         peer_is_off: false,
         late_ms,
+        link,
     };
     build_fence_request(&cib, &policy::Input::at(1_700_000_000), race, 7)
 }
@@ -144,14 +154,42 @@ fn peer_whose_shutdown_notice_was_lost_is_fenced_only_if_it_runs_nothing() {
     assert!(request_of(1, &left.replace("</status>", owner)).is_err());
 }
 
-#[test]
-fn leader_that_would_take_over_nothing_lets_its_peer_fence_first() {
+/// Returns a CIB in which h2 runs a service.
+fn with_service(devices: &[&str]) -> String {
     let service = "<primitive id='db' class='ocf' provider='x' type='S'/></resources>";
     let history = "<lrm id='2'><lrm_resources><lrm_resource id='db' class='ocf' provider='x' type='S'>\
         <lrm_rsc_op id='db_last_0' operation='start' call-id='1' rc-code='0' op-status='0' interval='0'/>\
         </lrm_resource></lrm_resources>";
-    let text = (cib_text("", &[""]).replace("</resources>", service))
-        .replace("<lrm id='2'><lrm_resources/>", history);
+    (cib_text("", devices).replace("</resources>", service))
+        .replace("<lrm id='2'><lrm_resources/>", history)
+}
+
+#[test]
+fn node_whose_network_is_down_lets_a_more_useful_peer_fence_first() {
+    use ClusterLink::{Down, DownForClients};
+    let (idle, passive) = (cib_text("", &[""]), with_service(&[""]));
+    let favoured = with_service(&["pcmk_host_list=h1 delay=10", "pcmk_host_list=h2"]);
+    // The seconds that h1 and h2 add if both have this link.
+    for (text, link, expected) in [
+        (&passive, Down, [20, 10]),
+        (&idle, Down, [0, 10]),
+        (&favoured, Down, [0, 0]),
+        (&idle, DownForClients, [20, 10]),
+        (&favoured, DownForClients, [20, 0]),
+    ] {
+        let added = [1, 2].map(
+            |me| match request_with(me, text, 0, link).expect("fenced").delay {
+                fencer::PriorityDelay::Add(ms) => ms / 1000,
+                _ => 0,
+            },
+        );
+        assert_eq!(added, expected, "{link:?}: {text}");
+    }
+}
+
+#[test]
+fn leader_that_would_take_over_nothing_lets_its_peer_fence_first() {
+    let text = with_service(&[""]);
     let with = |node: u8, attribute| {
         let set = format!(
             "<instance_attributes id='n'>{}</instance_attributes>",

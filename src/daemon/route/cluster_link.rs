@@ -1,0 +1,114 @@
+//! Finds out whether this node's own network is down, which decides a two-node fence race.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use nix::ifaddrs::InterfaceAddress;
+use nix::net::if_::InterfaceFlags;
+
+use crate::node::two_node::ClusterLink;
+
+/// A hung driver blocks the kernel's response, and must not block the fencing.
+const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// An address of this host.
+#[derive(Debug)]
+struct Address {
+    interface: String,
+    ip: IpAddr,
+    has_carrier: bool,
+}
+
+impl Address {
+    fn new(found: InterfaceAddress) -> Option<Self> {
+        let address = found.address?;
+        let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
+        let v6 = address.as_sockaddr_in6().map(|it| it.ip());
+        let v6 = v6.filter(|it| !it.is_unicast_link_local());
+        Some(Self {
+            // An IPv4 address may have a label such as `eth0:1`.
+            interface: found.interface_name.split(':').next()?.to_owned(),
+            ip: v4.or(v6.map(IpAddr::from))?,
+            has_carrier: found.flags.contains(InterfaceFlags::IFF_RUNNING),
+        })
+    }
+}
+
+/// Returns the state of the interfaces that have this node's addresses.
+pub(super) async fn read(own: &[SocketAddr]) -> ClusterLink {
+    let list = || nix::ifaddrs::getifaddrs().map(|all| all.filter_map(Address::new).collect());
+    let found = tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(list)).await;
+    let Ok(Ok(Ok::<Vec<Address>, _>(all))) = found else {
+        return ClusterLink::Up;
+    };
+    let own: Vec<IpAddr> = own.iter().map(SocketAddr::ip).collect();
+    let link = classify(&own, &all);
+    if link != ClusterLink::Up {
+        tracing::warn!("this node's cluster network is down: it has no carrier or no address");
+    }
+    link
+}
+
+fn classify(own: &[IpAddr], all: &[Address]) -> ClusterLink {
+    let (present, others): (Vec<_>, Vec<_>) = all.iter().partition(|it| own.contains(&it.ip));
+    // These need not be listed, so their absence proves nothing.
+    let is_unlisted = |ip: &IpAddr| match ip {
+        IpAddr::V4(ip) => ip.is_loopback(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    };
+    let is_shared = |own: &&Address| {
+        let mut siblings = others.iter().filter(|it| it.interface == own.interface);
+        siblings.any(|it| it.ip.is_ipv4() == own.ip.is_ipv4())
+    };
+    if own.iter().any(is_unlisted) || present.iter().any(|it| it.has_carrier) {
+        ClusterLink::Up
+    } else if present.iter().any(is_shared) {
+        ClusterLink::DownForClients
+    } else {
+        ClusterLink::Down
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn link_is_down_only_if_no_cluster_address_has_a_carrier() {
+        // A `!` marks an interface without a carrier.
+        for (own, all, expected) in [
+            ("10.0.0.1", "a=10.0.0.1 b!=10.1.0.1", ClusterLink::Up),
+            (
+                "10.0.0.1 10.1.0.1",
+                "a!=10.0.0.1 b=10.1.0.1",
+                ClusterLink::Up,
+            ),
+            ("127.0.0.2", "lo=127.0.0.1", ClusterLink::Up),
+            (
+                "10.0.0.1",
+                "a!=10.0.0.1 b=10.1.0.1 b=10.1.0.9",
+                ClusterLink::Down,
+            ),
+            ("10.0.0.1", "a!=10.0.0.1 a!=fd00::1", ClusterLink::Down),
+            ("10.0.0.1", "lo=127.0.0.1", ClusterLink::Down),
+            (
+                "10.0.0.1",
+                "a!=10.0.0.1 a!=10.0.0.9",
+                ClusterLink::DownForClients,
+            ),
+        ] {
+            let own: Vec<IpAddr> = own.split(' ').map(|it| it.parse().unwrap()).collect();
+            let addresses = all.split(' ').filter_map(|it| it.split_once('='));
+            let addresses = addresses.map(|(interface, ip)| Address {
+                interface: interface.into(),
+                ip: ip.parse().unwrap(),
+                has_carrier: !interface.ends_with('!'),
+            });
+            assert_eq!(
+                classify(&own, &Vec::from_iter(addresses)),
+                expected,
+                "{all}"
+            );
+        }
+    }
+}
