@@ -523,7 +523,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let is_recorded = outcome == stop::ShutdownOutcome::Clean
         && (!is_idle || stop::has_shutdown_request(&raft.local().cib, me))
         && stop::await_recorded_exit(&raft, me).await;
-    let is_peer_stopping = stop::await_stopping_peer(&raft, limit, report).await;
+    // Without the record, the peer would keep sending commands that this node rejects.
+    let is_peer_stopping = is_recorded && stop::await_stopping_peer(&raft, limit, report).await;
     if raft.leadership().borrow().mine
         && !is_peer_stopping
         && raft.local().members.len() > 1

@@ -317,6 +317,17 @@ def joint_shutdown(at, first, how=None):
     c.judge(12)
 
 
+@family("1 2")
+def blocked_joint_shutdown(at):
+    """Both nodes shut down, and a stop fails on one. The other must not wait for it."""
+    c = serving("power", "fail", at=at, roles=TWO)
+    c.begin(at)
+    for host in c.hosts:
+        host.run("systemctl stop --no-block systole")
+    need("the exit", lambda: not c[3 - int(at)].succeeds("pgrep -f '^[^ ]+ daemon'"), 40)
+    assert set(c.fenced) <= set(c.victims), c.fenced
+
+
 @family("power")
 def superseded(fencing):
     """After a wrong confirmation, the peer returns without a network. It must stop the service once they meet."""

@@ -20,6 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Staying is pointless once there has been no leader with a majority for this long.
 const LEADERLESS_LIMIT_MS: u64 = 4_000;
+/// A stopping peer that has run no operation for this long is blocked, as by a failed stop.
+const IDLE_PEER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Returns when this node may exit, at the latest after `limit`. `report` gets each new reason to
 /// wait.
@@ -62,14 +64,15 @@ pub(crate) async fn depart(
     }
 }
 
-/// Two-node mode: waits until a peer that is shutting down too has stopped its resources, at most for
-/// `limit`. Returns whether it is shutting down.
+/// Two-node mode: waits until a peer that is shutting down too has stopped its resources or is
+/// blocked, at most for `limit`. Returns whether it is shutting down.
 pub(crate) async fn await_stopping_peer(
     raft: &Raft,
     limit: Duration,
     report: impl FnOnce(&str),
 ) -> bool {
     let (began, mut report) = (Instant::now(), Some(report));
+    let (mut active_at, mut last_state) = (began, None);
     loop {
         let Some(status) = raft
             .two_node()
@@ -82,7 +85,12 @@ pub(crate) async fn await_stopping_peer(
         else {
             return false;
         };
-        let is_done = state.get("expected") == Some("down");
+        let is_pending = (state.descendants()).any(|it| it.get("op-status") == Some("-1"));
+        if last_state.replace(state.clone()).as_ref() != Some(state) || is_pending {
+            active_at = Instant::now();
+        }
+        let is_done =
+            state.get("expected") == Some("down") || active_at.elapsed() >= IDLE_PEER_LIMIT;
         if is_done || status.silent_ms > LEADERLESS_LIMIT_MS || began.elapsed() >= limit {
             return true;
         }
