@@ -44,7 +44,9 @@ pub(super) async fn read(own: &[SocketAddr]) -> ClusterLink {
     let own: Vec<IpAddr> = own.iter().map(SocketAddr::ip).collect();
     let link = classify(&own, &all);
     if link != ClusterLink::Up {
-        tracing::warn!("this node's cluster network is down: it has no carrier or no address");
+        tracing::warn!(
+            "this node's cluster network is down: it has no carrier or no address; check the cable and `ip address`"
+        );
     }
     link
 }
