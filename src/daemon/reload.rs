@@ -2,9 +2,9 @@
 //! `systemctl reload systole` and package upgrades trigger the restart with SIGUSR2.
 //!
 //! The restart is refused unless the new binary accepts the settings and could rejoin the cluster.
-//! The daemon waits for start and stop operations in progress and transfers leadership. It then
-//! exits as if it had crashed; the next daemon is designed to recover from a crash. A shutdown
-//! cancels it.
+//! The daemon announces the restart, waits for start and stop operations in progress and transfers
+//! leadership. It then exits as if it had crashed; the next daemon is designed to recover from a
+//! crash. A shutdown cancels it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,9 +12,12 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::cib::Origin;
+use crate::clock::{Mono, wall_s};
 use crate::executor::driver::Handle;
+use crate::lifecycle::{joined_incarnation, restart};
 use crate::presence;
-use crate::raft::Raft;
+use crate::raft::{Level, Raft};
 use crate::rpc::{self, Paths};
 use crate::settings;
 use crate::shared::RouterRequest;
@@ -27,6 +30,10 @@ const OPERATIONS_TIMEOUT: Duration = Duration::from_secs(60);
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for the longer address lease to be recorded, which needs a majority.
 const LEASE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the other voters get to renew their own leases, which may depend on this node.
+const PEER_RENEWAL_TIME: Duration = Duration::from_millis(250);
+/// Interval between checks of the lease and of the running operations.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between checks whether invalid settings have been corrected.
 const REINSPECT_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -48,9 +55,9 @@ pub(super) fn next_binary() -> PathBuf {
     }
 }
 
-/// Waits for a request that the next daemon's settings allow. Meanwhile, keeps the last good
-/// settings and the reported problem up to date.
-async fn await_safe_request(requests: &mut Signal, program: &Path, paths: &Paths) {
+/// Waits for a request that the next daemon's settings allow, and returns when it arrived.
+/// Meanwhile, keeps the last good settings and the reported problem up to date.
+async fn await_safe_request(requests: &mut Signal, program: &Path, paths: &Paths) -> Mono {
     let inspect = || {
         let paths = paths.clone();
         tokio::task::spawn_blocking(move || settings::inspect(&paths))
@@ -73,14 +80,59 @@ async fn await_safe_request(requests: &mut Signal, program: &Path, paths: &Paths
             }
             continue;
         }
+        let requested_at = Mono::now();
         let _ = inspect().await;
         match settings::check_with(program, paths).await {
-            Ok(()) => return,
+            Ok(()) => return requested_at,
             Err(error) => tracing::error!(
                 %error,
                 "refusing to reload; the daemon keeps running with its current settings: {error}"
             ),
         }
+    }
+}
+
+/// Raises the cluster's loss timeout until the next daemon has joined. Returns the new timeout, or
+/// `None` if this node cannot announce a restart.
+pub(crate) async fn announce(raft: &Raft, checks_ms: u64) -> Option<u64> {
+    let (state, me) = (raft.local(), raft.node());
+    let timeout_ms = match state.level() {
+        level if level < Level::OWNERSHIP => return None,
+        Level::OWNERSHIP => restart::STANDARD_TIMEOUT_MS,
+        _ => restart::timeout_after_checks_ms(checks_ms),
+    };
+    let origin = Origin {
+        node: state.members.get(&me)?.name.to_string(),
+        client: "executor".into(),
+        ..Origin::default()
+    };
+    let command = restart::announcement(me, joined_incarnation(&state.cib, me)?, timeout_ms);
+    let written = raft.propose(command.from(origin).at(wall_s())).await.ok()?;
+    written.outcome.message().is_none().then_some(timeout_ms)
+}
+
+/// Obtains a run lease that outlasts the restart, also on a slow host.
+async fn extend_run_lease(member: &Member, checks_ms: u64) {
+    let lease_ms = || {
+        let lease = member.presence.snapshot();
+        lease.held.then(|| lease.until.since(lease.heard))
+    };
+    if lease_ms().is_none() {
+        return;
+    }
+    let extension = async {
+        let timeout_ms = announce(&member.raft, checks_ms).await?;
+        while lease_ms()? < timeout_ms {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        tokio::time::sleep(PEER_RENEWAL_TIME).await;
+        Some(timeout_ms / 1_000)
+    };
+    let limit = Duration::from_millis(restart::timeout_after_checks_ms(checks_ms));
+    match tokio::time::timeout(limit, extension).await {
+        Ok(Some(seconds)) => tracing::info!("the next daemon has at least {seconds} s to start"),
+        Ok(None) => {}
+        Err(_) => tracing::warn!("failed to extend the run lease; a slow restart may end it"),
     }
 }
 
@@ -91,8 +143,8 @@ pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
     };
     let paths = settings::node_paths(&executor.agent_environment().own_agents);
     let program = next_binary();
-    loop {
-        await_safe_request(&mut requests, &program, &paths).await;
+    let checks_ms = loop {
+        let requested_at = await_safe_request(&mut requests, &program, &paths).await;
         let files = settings::node_files_check(paths.clone());
         let checked = match &member {
             Some(it) => crate::progress::check_restart(&it.raft, &it.presence, files).await,
@@ -101,15 +153,18 @@ pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
             }
         };
         match checked {
-            Ok(()) => break,
+            Ok(()) => break Mono::now().since(requested_at),
             Err(error) => tracing::error!(
                 %error,
                 "refusing to reload, because the next daemon could not rejoin: {error}; repair \
                  that and reload again"
             ),
         }
-    }
+    };
     tracing::info!("restarting the daemon; resources keep running");
+    if let Some(member) = &member {
+        extend_run_lease(member, checks_ms).await;
+    }
     let marker = member.as_ref().map(|it| rpc::reload_marker(&it.socket));
     let (raft, router) = member.map(|it| (it.raft, it.router)).unzip();
     if let Some(router) = router {
@@ -129,7 +184,7 @@ pub(super) async fn exit_on_signal(executor: Handle, member: Option<Member>) {
             .iter()
             .any(|op| op.task != Verb::Monitor)
         {
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     if tokio::time::timeout(OPERATIONS_TIMEOUT, idle)

@@ -552,6 +552,46 @@ def reload_in_shutdown(fencing):
     assert not c[2].succeeds("systemctl is-active systole")
 
 
+SLOW_BINARY = r"""mv /usr/sbin/systole /usr/sbin/systole.real; cat >/usr/sbin/systole <<'END'; chmod +x /usr/sbin/systole
+#!/bin/bash
+case $1 in check-settings) sleep %s ;; daemon) sleep %s ;; esac
+exec -a "$0" /usr/sbin/systole.real "$@"
+END"""
+
+
+def reload_slowly(c, at, check_s, start_s):
+    """Returns once the old daemon has exited."""
+    daemon = c[at].output("systemctl show -p MainPID --value systole").strip()
+    c[at].run(SLOW_BINARY % (check_s, start_s))
+    c[at].run("systemctl reload systole")
+    need("the exit", lambda: not c[at].succeeds(f"kill -0 {daemon}"))
+
+
+@family("""none:0:7 power:0:7 none:2:15 power:2:15:1 watchdog:2:15 none:0:7:2:degraded power:0:7:2:two power:2:15:1:two""")
+def slow_reload(fencing, check_s, start_s, at=2, cluster="three"):
+    """A new daemon that needs longer than the loss timeout to start must cost no service."""
+    c = serving(fencing, at=at, **{"roles": TWO} if cluster == "two" else {})
+    c.begin(*[3] * (cluster == "degraded"), keep=["svc"])
+    if cluster == "degraded":
+        c[3].crash()
+        sleep(10)
+    reload_slowly(c, at, check_s, start_s)
+    c.judge(int(start_s) + 10)
+    assert c[at].succeeds("systemctl is-active systole")
+
+
+@family("none:crash none:stays power:stays watchdog:stays power:stays:two")
+def failed_reload(fencing, fault, cluster="three"):
+    """A node that does not return from a restart is lost after all."""
+    c = serving(fencing, **{"roles": TWO} if cluster == "two" else {})
+    c.begin(2)
+    reload_slowly(c, 2, 1.5, 600)
+    if fault == "crash":
+        c[2].crash()
+    c.await_takeover()
+    c.judge(3)
+
+
 @family("slowest")
 def reload_in_fencing(fencing):
     """A package upgrade must not interrupt the fencing of the peer, which the next daemon could not repeat."""

@@ -9,6 +9,7 @@
 //! needs a new cluster level.
 
 mod record;
+pub mod restart;
 mod transition;
 
 pub use record::{FencingRequest, Hold, Proof, Record};

@@ -17,6 +17,7 @@ use crate::cib::{self, Cib};
 use crate::clock::{Mono, effective_options, input_at, wall_s};
 use crate::coordinator;
 use crate::degradation::{self, Degradation};
+use crate::lifecycle::restart;
 use crate::node;
 use crate::policy::{EffectiveOptions, facts};
 use crate::presence::{self, Progress};
@@ -272,7 +273,8 @@ impl Driver {
                 loss_timeout_ms: node::loss_timeout_ms(
                     effective_options(&state.cib).as_cib(),
                     &self.timing,
-                ),
+                )
+                .max(restart::announced_timeout_ms(&state.cib)),
                 commit_wait_ms: now.since(awaited.1),
                 peers: others.map(|it| self.observe(now, &state.cib, it)).collect(),
                 own_record: self

@@ -125,8 +125,12 @@ impl World {
 
     fn reload(&mut self, n: usize) {
         self.nodes[n].daemon.shutdown = Shutdown::Exiting;
-        self.spawn(n, |raft| async move {
-            // Neither step is required for the restart.
+        // Some restarts need leases above the standard maximum.
+        let checks_ms = if self.one_in(3) { 1_500 } else { 0 };
+        self.spawn(n, move |raft| async move {
+            // No step is required for the restart.
+            let announced = crate::reload::announce(&raft, checks_ms);
+            let _ = tokio::time::timeout(RECORD_TIMEOUT, announced).await;
             let _ = raft.snapshot_now().await;
             if raft.leadership().borrow().mine {
                 let _ = tokio::time::timeout(LEADER_TRANSFER_TIMEOUT, raft.step_down(None)).await;

@@ -13,7 +13,7 @@ use crate::cib::status::record;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::coordinator::{self, CommandAuthority, WriteId, ownership};
-use crate::lifecycle::Record;
+use crate::lifecycle::{Record, restart};
 use crate::node::stop_plan::StopPlanner;
 use crate::node::stop_rules::{LocalResources, NodeProtection, StopRules};
 use crate::node::{claims, convert};
@@ -137,7 +137,8 @@ impl Machine {
         if self.uses_overlay && takeover.rules_inputs.is_some() {
             return;
         }
-        let loss_ms = loss_timeout_ms(self.options.as_cib(), &timing);
+        let configured_ms = loss_timeout_ms(self.options.as_cib(), &timing);
+        let loss_ms = configured_ms.max(restart::announced_timeout_ms(&self.cib));
         if std::mem::replace(&mut takeover.loss_ms, loss_ms) != loss_ms {
             self.authority_inputs.first_lease_timeout_ms =
                 timing.run_lease_ms(loss_ms) + 2 * timing.suspect_ms;
@@ -157,7 +158,8 @@ impl Machine {
         let short_ms = gated_ms.unwrap_or(timing.lease_ms);
         // The gate is set up only for a plan that has a short lease.
         let is_wanted = address_lease_ms(self.options.as_cib(), &timing).is_some()
-            || !self.options.fencing_enabled() && timing.run_lease_ms(loss_ms) > timing.lease_ms;
+            || !self.options.fencing_enabled()
+                && timing.run_lease_ms(configured_ms) > timing.lease_ms;
         let protection = NodeProtection {
             has_device: self.has_fence_protection || is_two_node,
             short_lease_ms: (is_wanted && !is_two_node && delay.permits(short_ms))
