@@ -58,10 +58,8 @@ const OWN_MACHINES: [(&str, fn()); 5] = [
     ("stacks::two_sites_with_booth", stacks::two_sites_with_booth),
 ];
 
-/// Tests that need a release build, because they reinstall the package under a running daemon. On
-/// an emulated machine, a debug build cannot restart before its lease expires.
-const NEED_RELEASE: [&str; 3] = [
-    "a_package_upgrade_restarts_no_resource",
+/// Tests that need a release build, because a debug build starts too slowly on an emulated machine.
+const NEED_RELEASE: [&str; 2] = [
     "package_removal_keeps_data_and_purge_deletes_it",
     "the_package_replaces_a_manually_installed_first_release",
 ];
