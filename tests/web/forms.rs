@@ -152,6 +152,8 @@ fn edit(stage: &Stage<'_>, anna: &Browser) {
     let job = "primitive job ocf:systole:Dummy \
         params 9: rule #uname eq host3 op_sleep=0 params fake=old password=hunter2";
     stage.cluster.load(job).unwrap();
+    // The page follows the resource's start, which can move the link away from a click.
+    await_idle(stage);
     anna.open("/resources/job");
     anna.leave_by("a[href='/configuration/objects/job/edit']");
     let html = anna.run("return document.body.outerHTML", vec![]);
