@@ -93,22 +93,29 @@ async fn await_safe_request(requests: &mut Signal, program: &Path, paths: &Paths
 }
 
 /// Raises the cluster's loss timeout until the next daemon has joined. Returns the new timeout, or
-/// `None` if this node cannot announce a restart.
-pub(crate) async fn announce(raft: &Raft, checks_ms: u64) -> Option<u64> {
+/// `None` on a witness and below cluster level 3.
+pub(crate) async fn announce(raft: &Raft, checks_ms: u64) -> Result<Option<u64>, String> {
     let (state, me) = (raft.local(), raft.node());
     let timeout_ms = match state.level() {
-        level if level < Level::OWNERSHIP => return None,
+        level if level < Level::OWNERSHIP => return Ok(None),
         Level::OWNERSHIP => restart::STANDARD_TIMEOUT_MS,
         _ => restart::timeout_after_checks_ms(checks_ms),
     };
+    let joined = (state.members.get(&me)).zip(joined_incarnation(&state.cib, me));
+    let Some((member, incarnation)) = joined else {
+        return Ok(None);
+    };
     let origin = Origin {
-        node: state.members.get(&me)?.name.to_string(),
+        node: member.name.to_string(),
         client: "executor".into(),
         ..Origin::default()
     };
-    let command = restart::announcement(me, joined_incarnation(&state.cib, me)?, timeout_ms);
-    let written = raft.propose(command.from(origin).at(wall_s())).await.ok()?;
-    written.outcome.message().is_none().then_some(timeout_ms)
+    let command = restart::announcement(me, incarnation, timeout_ms);
+    let written = raft.propose(command.from(origin).at(wall_s())).await;
+    match written.map_err(|e| e.to_string())?.outcome.message() {
+        Some(rejection) => Err(rejection.to_string()),
+        None => Ok(Some(timeout_ms)),
+    }
 }
 
 /// Obtains a run lease that outlasts the restart, also on a slow host.
@@ -121,18 +128,25 @@ async fn extend_run_lease(member: &Member, checks_ms: u64) {
         return;
     }
     let extension = async {
-        let timeout_ms = announce(&member.raft, checks_ms).await?;
-        while lease_ms()? < timeout_ms {
+        let Some(timeout_ms) = announce(&member.raft, checks_ms).await? else {
+            return Ok(());
+        };
+        while lease_ms().ok_or("it has expired")? < timeout_ms {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         tokio::time::sleep(PEER_RENEWAL_TIME).await;
-        Some(timeout_ms / 1_000)
+        let seconds = timeout_ms / 1_000;
+        tracing::info!("the next daemon has at least {seconds} s to start");
+        Ok::<(), String>(())
     };
     let limit = Duration::from_millis(restart::timeout_after_checks_ms(checks_ms));
-    match tokio::time::timeout(limit, extension).await {
-        Ok(Some(seconds)) => tracing::info!("the next daemon has at least {seconds} s to start"),
-        Ok(None) => {}
-        Err(_) => tracing::warn!("failed to extend the run lease; a slow restart may end it"),
+    let extended = tokio::time::timeout(limit, extension).await;
+    if let Err(error) = extended.unwrap_or_else(|_| Err("the voters have not granted it".into())) {
+        tracing::warn!(
+            %error,
+            "failed to extend the run lease, so a slow restart may stop resources: {error}; run \
+             `crm doctor` before the next reload"
+        );
     }
 }
 
