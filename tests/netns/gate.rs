@@ -1,14 +1,17 @@
 //! The kernel's gate for independent addresses, judged by what the client and the host can reach.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
+use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::Signal;
 use systole::clock::boot_us;
 use systole::demo::cluster::{Cluster, Prober};
 use systole::demo::lab::{Lab, LabConfig};
+use systole_host::net::gate::{GateControl, GateTables};
 
 use crate::balance::shell;
 use crate::cluster::{Stage, VIP};
@@ -33,6 +36,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
         "gate::damaged_tables_are_restored",
         damaged_tables_are_restored,
+    ),
+    (
+        "gate::damage_before_the_first_verification_is_found",
+        damage_before_the_first_verification_is_found,
     ),
     (
         "gate::host_settings_do_not_silence_addresses",
@@ -244,6 +251,30 @@ fn host_settings_do_not_silence_addresses() {
             .wait("no old gate", 30_000, is_absent)
             .unwrap();
     });
+}
+
+/// The first verification records what later ones expect, so it must not accept damaged tables.
+fn damage_before_the_first_verification_is_found() {
+    if !crate::has_programs(&["nft"]) {
+        return;
+    }
+    let (table, addresses) = ("systole_gate_800000", BTreeSet::from([VIP.into()]));
+    let mut control = GateControl::open(GateTables::new(0)).unwrap();
+    let mut is_found = |change: &str| {
+        control.install(&addresses).unwrap();
+        let nft = Command::new("/usr/sbin/nft").arg(change).status();
+        assert!(nft.unwrap().success(), "{change}");
+        control.is_damaged(&addresses, true).unwrap()
+    };
+    assert!(!is_found("add table other"));
+    for damage in [
+        format!("add table arp {table} {{ flags dormant; }}"),
+        format!("add table inet {table} {{ flags dormant; }}"),
+        format!("flush chain arp {table} output; add rule arp {table} output accept"),
+        format!("flush chain arp {table} output; add rule arp {table} input counter"),
+    ] {
+        assert!(is_found(&damage), "{damage}");
+    }
 }
 
 fn damaged_tables_are_restored() {

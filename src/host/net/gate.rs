@@ -122,8 +122,8 @@ impl GateControl {
         if self.netlink.generation()? != generation {
             return Ok(false);
         }
-        let installed = || rules::count(&rules::install(&name, self.tables.mark, timeouts_ms()));
-        if self.digest.is_none() && found.rule_count == installed() {
+        let installed = || rules::install(&name, self.tables.mark, timeouts_ms());
+        if self.digest.is_none() && found.results_from(&installed()) {
             self.digest = Some(found.digest);
         }
         Ok(self.digest != Some(found.digest)

@@ -29,6 +29,10 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 /// The largest datagram of a netlink dump.
 const MAX_RESPONSE_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 16;
+const NFTA_TABLE_FLAGS: u16 = 2;
+const NFTA_RULE_CHAIN: u16 = 2;
+const NFTA_RULE_EXPRESSIONS: u16 = 4;
+const NFTA_EXPR_NAME: u16 = 1;
 const NFTA_SET_ELEM_LIST_ELEMENTS: u16 = 3;
 const NFTA_LIST_ELEM: u16 = 1;
 const NFTA_SET_ELEM_KEY: u16 = 1;
@@ -40,7 +44,7 @@ const NFTA_DATA_VALUE: u16 = 1;
 #[derive(Debug, Clone)]
 pub(crate) struct Change {
     bytes: Vec<u8>,
-    pub(crate) adds_rule: bool,
+    adds_rule: bool,
 }
 
 impl Change {
@@ -54,6 +58,32 @@ impl Change {
             bytes: encode(family, message, flags),
         }
     }
+
+    /// Returns the outline of the rule that this change adds, if any.
+    pub(crate) fn rule(&self) -> Option<RuleOutline> {
+        self.adds_rule
+            .then(|| RuleOutline::parse(&self.bytes[HEADER_BYTES + 4..]))
+    }
+}
+
+/// The names of a rule's chain and expressions. Unlike the expressions' attributes, every kernel
+/// returns them as they were sent.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct RuleOutline(Vec<u8>);
+
+impl RuleOutline {
+    pub(crate) fn parse(attributes: &[u8]) -> Self {
+        let expressions = values(attributes, NFTA_RULE_EXPRESSIONS)
+            .flat_map(|it| values(it, NFTA_LIST_ELEM))
+            .flat_map(|it| values(it, NFTA_EXPR_NAME));
+        let names = values(attributes, NFTA_RULE_CHAIN).chain(expressions);
+        Self(names.flatten().copied().collect())
+    }
+}
+
+/// Whether the table with these attributes has a flag, such as `dormant`.
+pub(crate) fn has_table_flags(attributes: &[u8]) -> bool {
+    values(attributes, NFTA_TABLE_FLAGS).any(|it| it != [0; 4])
 }
 
 /// An element of a set.

@@ -11,12 +11,13 @@ use netlink_packet_netfilter::nftables::{
 };
 
 use super::rules::{IPV4, IPV6, OPEN};
-use crate::net::nf_tables::NfTables;
+use crate::net::nf_tables::{Change, NfTables, RuleOutline, has_table_flags};
 
 /// What the `inet` and `arp` tables contain.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
-    pub(super) rule_count: usize,
+    rules: Vec<RuleOutline>,
+    has_flags: bool,
     /// A hash of the tables' flags, handles and rules.
     pub(super) digest: u64,
     /// For each running timer, whether it expires.
@@ -45,7 +46,9 @@ impl Contents {
             let attributes = vec![RuleAttribute::Table(name.into())];
             let rules =
                 netlink.query(family, NfTablesMessage::GetRule(RuleMessage { attributes }))?;
-            contents.rule_count += rules.len();
+            contents.has_flags |= table.iter().any(|it| has_table_flags(it));
+            let outlines = rules.iter().map(|it| RuleOutline::parse(it));
+            contents.rules.extend(outlines);
             (table, rules).hash(&mut hasher);
             for set in sets {
                 let elements = netlink.elements(family, name, set.name)?;
@@ -56,6 +59,12 @@ impl Contents {
         }
         contents.digest = hasher.finish();
         Ok(contents)
+    }
+
+    /// Whether the tables are active and have the rules that these changes add.
+    pub(super) fn results_from(&self, changes: &[Change]) -> bool {
+        let added: Vec<_> = changes.iter().filter_map(Change::rule).collect();
+        !self.has_flags && self.rules == added
     }
 
     /// Whether the sets hold exactly these addresses.

@@ -252,11 +252,6 @@ pub(super) fn cover(name: &str, addresses: &BTreeSet<IpAddr>) -> Vec<Change> {
     inet.changes.into_iter().chain(arp.changes).collect()
 }
 
-/// Counts the rules that the changes add.
-pub(super) fn count(changes: &[Change]) -> usize {
-    changes.iter().filter(|it| it.adds_rule).count()
-}
-
 /// Drops a packet whose network header has a covered address at `offset`, unless the timer runs.
 fn drop_if_closed(set: Set, offset: u32) -> Vec<Expressions> {
     let address = Expressions::Payload(vec![
