@@ -30,6 +30,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "drain::connections_survive_repeated_moves_ipv6",
         connections_survive_repeated_moves_ipv6,
     ),
+    (
+        "drain::connections_survive_a_tentative_link_local_address",
+        connections_survive_a_tentative_link_local_address,
+    ),
 ];
 
 const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
@@ -173,12 +177,37 @@ fn connections_survive_repeated_moves_ipv6() {
     if !can_forward() || !crate::has_programs(&["ip"]) {
         return;
     }
+    moves(&ipv6_lab(), "fd77::100", &parameters("fd77::100", 60));
+}
+
+/// For the first seconds after its link comes up, a host cannot send from its link-local address.
+fn connections_survive_a_tentative_link_local_address() {
+    if !can_forward() || !crate::has_programs(&["ip"]) {
+        return;
+    }
+    let lab = ipv6_lab();
+    let tentative = "echo 1000 > /proc/sys/net/ipv6/conf/eth0/dad_transmits && \
+        echo 1 > /proc/sys/net/ipv6/conf/eth0/addr_gen_mode && \
+        ip -6 addr flush dev eth0 scope link && ip addr add fe80::2/64 dev eth0";
+    shell(&lab, "host2", tentative);
+    let Some(talk) = Talk::begin(&lab, &HOSTS) else {
+        return;
+    };
+    let (ip, vip) = ("fd77::100", parameters("fd77::100", 60) + " nodad=true");
+    done(&lab, "host1", "start", &vip);
+    assert_eq!(talk.open("old", ip, count()), all("host1"));
+    move_it(&lab, "host1", "host2", &vip);
+    assert_eq!(talk.open("new", ip, 10), "host2=10");
+    assert_eq!(talk.ask("old"), all("host1"));
+}
+
+fn ipv6_lab() -> Lab {
     let lab = lab(3);
     for (host, number) in [&HOSTS[..], &[CLIENT]].concat().iter().zip(1..) {
         let line = format!("ip addr add fd77::{number}/64 dev eth0 nodad");
         shell(&lab, host, &line);
     }
-    moves(&lab, "fd77::100", &parameters("fd77::100", 60));
+    lab
 }
 
 /// Each host keeps its established connections while the address moves on to other hosts and back.

@@ -7,10 +7,12 @@
 //! ignore.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
+use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
+use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrIn6, recvmsg, setsockopt, sockopt};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::clock::Mono;
@@ -22,6 +24,9 @@ const QUERY_COUNT_LIMITS: std::ops::Range<u32> = 2..4;
 const REPLY_WAIT_MS: u64 = 50;
 /// Socket read timeout.
 const READ_TIMEOUT: Duration = Duration::from_millis(20);
+
+/// A message that arrives with this hop limit has not been routed (RFC 4861, 7.1).
+const HOP_LIMIT: u8 = 255;
 
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
@@ -133,9 +138,9 @@ impl NdpSocket {
         })?;
         let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
         socket.bind_device(Some(link.name.as_bytes()))?;
-        // Neighbours ignore messages whose hop limit shows that they may have been routed.
-        socket.set_multicast_hops_v6(255)?;
-        socket.set_unicast_hops_v6(255)?;
+        socket.set_multicast_hops_v6(HOP_LIMIT.into())?;
+        socket.set_unicast_hops_v6(HOP_LIMIT.into())?;
+        setsockopt(&socket, sockopt::Ipv6RecvHopLimit, &true)?;
         socket.set_multicast_loop_v6(false)?;
         socket.set_read_timeout(Some(READ_TIMEOUT))?;
         socket.join_multicast_v6(&solicited_node_group(ip), link.index)?;
@@ -171,20 +176,23 @@ impl NdpSocket {
 
     fn recv_query(&self) -> Option<QuerySender> {
         let (parsed, from) = self.recv_message()?;
-        let SocketAddr::V6(at) = from else {
-            return None;
-        };
-        // Require a link-local source address, which shows that the sender is on this link.
-        let is_query = parsed.kind == SOLICITATION && at.ip().is_unicast_link_local();
+        let is_query = parsed.kind == SOLICITATION;
         (is_query && parsed.drain_address == Some(self.ip)).then_some(QuerySender {
             mac: parsed.mac,
             at: Some(from),
         })
     }
 
+    /// Receives a message from this link. Its source can be a global address: a host cannot use its
+    /// link-local address while that is tentative.
     fn recv_message(&self) -> Option<(NdpMessage, SocketAddr)> {
-        let mut buffer = [0; 512];
-        let (len, from) = self.socket.recv_from(&mut buffer).ok()?;
+        let (mut buffer, mut control) = ([0; 512], nix::cmsg_space!(i32));
+        let mut parts = [IoSliceMut::new(&mut buffer)];
+        let (socket, flags) = (self.socket.as_raw_fd(), MsgFlags::empty());
+        let message = recvmsg::<SockaddrIn6>(socket, &mut parts, Some(&mut control), flags).ok()?;
+        let unrouted = ControlMessageOwned::Ipv6HopLimit(HOP_LIMIT.into());
+        message.cmsgs().ok()?.find(|it| *it == unrouted)?;
+        let (len, from) = (message.bytes, SocketAddr::V6(message.address?.into()));
         let parsed = NdpMessage::parse(&buffer[..len])?;
         (parsed.mac != self.mac).then_some((parsed, from))
     }
