@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use systole::clock::boot_us;
@@ -329,7 +329,16 @@ fn damaged_tables_are_restored() {
 }
 
 fn new_guard_takes_over_the_tables() {
-    with_gate(&[NO_FENCING], |stage| {
+    with_gate(&[NO_FENCING, ADDRESS_LEASE], |stage| {
+        await_recorded_lease(stage, 900);
+        let answers_for_two_seconds = || {
+            let until = Instant::now() + Duration::from_secs(2);
+            while Instant::now() < until {
+                assert_eq!(local_answers(stage), [true; 2]);
+            }
+        };
+        // Outside an upgrade, the daemon starts at most one guard in that time.
+        answers_for_two_seconds();
         let run = |line: &str| shell(stage.lab, "host2", line);
         let handles = || run("nft --handle list ruleset | grep ^table");
         let guard = || run("pgrep -f '[g]uard --dir'; true");
@@ -342,6 +351,7 @@ fn new_guard_takes_over_the_tables() {
             .cluster
             .wait("a new guard", 30_000, is_replaced)
             .unwrap();
+        answers_for_two_seconds();
         await_covered(stage, true);
         assert_eq!(handles(), tables, "the tables were recreated");
     });
