@@ -123,7 +123,9 @@ impl Situation {
             )
             && self.targets.iter().any(|it| !self.works(it));
         let can_run = |host: &String| {
-            let is_broken = self.impact() == Impact::BreaksService(service);
+            // `app` and `db` have the same agent.
+            let lacks_agent = self.cell.fault.dependency == "agent-file" && service != "unit";
+            let is_broken = lacks_agent || self.impact() == Impact::BreaksService(service);
             self.works(host)
                 && self.witness.as_ref() != Some(host)
                 && !(is_broken && self.targets.contains(host))
@@ -179,6 +181,15 @@ pub(crate) fn check() {
     assert!(cut.must_run("app") && !cut.may_stop("app", "a"));
     cut.lost = hosts(&["c"]);
     assert!(!cut.must_run("app") && cut.may_stop("app", "a") && !cut.may_be_fenced("a"));
+
+    let mut bare = on_b(
+        "agent-file-absent.idle.cold-boot.two+witness.unfenced.node-cut",
+        &three,
+    );
+    bare.witness = Some("c".into());
+    assert!(bare.must_run("db"));
+    bare.lost = hosts(&["a"]);
+    assert!(!bare.must_run("db") && bare.must_run("unit"));
 
     let mut device = on_b("device-hung.idle.quiet.three.ipmi.node-off", &three);
     device.lost = hosts(&["c"]);
