@@ -771,13 +771,11 @@ impl<'a> CellRun<'a> {
 
     /// Doctor warns about a fault that would prevent a failover.
     fn check_fault_is_reported(&mut self) {
-        let is_present = self
-            .situation
-            .targets
-            .iter()
-            .any(|it| self.hosts.lab.is_on(it));
-        let is_owed = self.cell.fault.is_reportable() && is_present;
-        if is_owed && !self.poll(REPORT_LIMIT_S, Self::doctor_warns) {
+        // A shutdown can end while doctor runs, and takes the fault with it.
+        let is_gone =
+            |run: &Self| !(run.situation.targets.iter()).any(|it| run.hosts.lab.is_on(it));
+        let is_settled = |run: &Self| is_gone(run) || run.doctor_warns();
+        if self.cell.fault.is_reportable() && !self.poll(REPORT_LIMIT_S, is_settled) {
             self.print_reports();
             self.violate("truth", "crm doctor does not report the fault");
         }
