@@ -13,29 +13,30 @@ use tokio::sync::watch;
 use crate::coordinator;
 use crate::executor;
 use crate::presence;
-use crate::progress::Backlog;
+use crate::progress::{Backlog, Urgency};
 use crate::raft::Raft;
 use crate::rpc::{PeerRequest, PeerResponse, Peers};
 use crate::seeded::{Bug, seeded};
-use crate::terms::{AgentName, NodeId, NodeName, Term, TransitionKey};
+use crate::terms::{NodeId, NodeName, Term, TransitionKey};
 
 /// The commands and results that this daemon has not delivered yet. Their age shows a degraded node.
 pub(super) static BACKLOG: Backlog = Backlog::new();
 
-/// Whether a service may wait for this command. Every node can use a fence device, wherever it is
-/// started, so a device is no reason to give up a node.
-fn is_for_service(command: &executor::Command) -> bool {
-    !matches!(command, executor::Command::Execute(it) if is_fence_agent(&it.agent))
+fn command_urgency(command: &executor::Command) -> Urgency {
+    match command {
+        executor::Command::Execute(it) => Urgency::of(&it.op, &it.agent),
+        _ => Urgency::Always,
+    }
 }
 
-/// Like [`is_for_service`], for a report.
-pub(super) fn is_about_service(report: &executor::Report) -> bool {
+/// Returns the urgency of the most urgent report.
+pub(super) fn report_urgency(reports: &[executor::Report]) -> Urgency {
     use executor::Report::{Pending, Result};
-    !matches!(report, Pending(it) | Result(it) if is_fence_agent(&it.agent))
-}
-
-fn is_fence_agent(agent: &AgentName) -> bool {
-    agent.class == "stonith"
+    let urgencies = reports.iter().map(|report| match report {
+        Pending(it) | Result(it) => Urgency::of(&it.op, &it.agent),
+        _ => Urgency::Always,
+    });
+    urgencies.max().unwrap_or(Urgency::Never)
 }
 
 /// Retry interval.
@@ -150,7 +151,7 @@ pub(super) fn deliver_command(
         let why = format!("node {to} is offline: the command was not sent");
         return notifier.notify_not_executed(command.key().clone(), why);
     };
-    let is_for_service = is_for_service(&command);
+    let urgency = command_urgency(&command);
     let request = PeerRequest::Execute {
         life: incarnation,
         command,
@@ -158,7 +159,7 @@ pub(super) fn deliver_command(
     };
     tokio::spawn(async move {
         let delivery = async {
-            let _undelivered = is_for_service.then(|| BACKLOG.command(to));
+            let _undelivered = BACKLOG.command(to, urgency);
             let mut rejections = 0;
             while highest_term.load(Ordering::Acquire) <= term.0 {
                 match notifier.peers.call(to, &request).await {
@@ -217,21 +218,22 @@ mod tests {
 
     #[test]
     fn only_commands_for_services_count_as_a_waiting_recovery() {
-        let start = |class| {
-            executor::Command::Execute(executor::OperationCommand {
+        let urgency = |class, task| {
+            command_urgency(&executor::Command::Execute(executor::OperationCommand {
                 term: Term(1),
                 key: crate::result_writer::cleanup_key(),
-                op: crate::terms::OpKey::new("rsc", "start", 0),
-                agent: AgentName::new(class, None, "agent"),
+                op: crate::terms::OpKey::new("rsc", task, 0),
+                agent: crate::terms::AgentName::new(class, None, "agent"),
                 node: "h1".into(),
                 feature_set: String::new(),
                 params: Vec::new(),
                 pending: executor::PendingWriteMode::Report,
                 shutdown_lock: None,
-            })
+            }))
         };
-        assert!(is_for_service(&start("systemd")));
-        assert!(!is_for_service(&start("stonith")));
+        assert_eq!(urgency("systemd", "start"), Urgency::Always);
+        assert_eq!(urgency("ocf", "notify"), Urgency::DuringRecovery);
+        assert_eq!(urgency("stonith", "start"), Urgency::Never);
     }
 
     #[test]

@@ -13,23 +13,19 @@ use crate::coordinator::ownership;
 use crate::executor::{self, Report};
 use crate::node::reports::{ReportIncarnation, ReportQueue};
 use crate::node::stop_rules::StopRules;
-use crate::progress::BacklogEntry;
+use crate::progress::{BacklogEntry, Urgency};
 use crate::raft::{ClientWrite, Raft};
 use crate::terms::{NodeId, NodeName, TransitionKey};
 
-use super::deliver::{BACKLOG, CoordinatorNotifier, is_about_service};
+use super::deliver::{BACKLOG, CoordinatorNotifier, report_urgency};
 use super::supervisor::Supervisor;
 
 /// Re-exported for other modules that write results.
 pub(super) use crate::node::reports::flatten_transactions;
 
-/// Reports on their way to the writer task. Those about services are in the backlog meanwhile,
-/// because they may wait behind the result of a fence device, which is not.
-type Queued = (
-    ReportIncarnation,
-    Vec<Report>,
-    Option<BacklogEntry<'static>>,
-);
+/// Reports on their way to the writer task. They are in the backlog meanwhile, because they may
+/// wait behind a less urgent result.
+type Queued = (ReportIncarnation, Vec<Report>, BacklogEntry<'static>);
 
 /// Writes reports through Raft, one batch at a time.
 pub(super) struct ResultWriter {
@@ -91,7 +87,7 @@ impl ResultWriter {
     /// of its pending operations.
     pub(super) fn write(&self, incarnation: Option<u64>, reports: Vec<Report>) {
         let generation = (*self.isolations.borrow(), incarnation);
-        let unwritten = (reports.iter().any(is_about_service)).then(|| BACKLOG.results());
+        let unwritten = BACKLOG.results(report_urgency(&reports));
         let _ = self.reports.send((generation, reports, unwritten));
     }
 
@@ -128,14 +124,14 @@ impl WriterTask {
         mut isolation_watch: watch::Receiver<u64>,
     ) {
         let mut waiting = ReportQueue::new(self.me, &self.name);
-        let (mut burst, mut has_service_report) = (0, false);
+        let (mut burst, mut urgency) = (0, Urgency::Never);
         loop {
             if waiting.is_empty() {
                 let idle_since = tokio::time::Instant::now();
                 let Some((generation, reports, unwritten)) = inbox.recv().await else {
                     return;
                 };
-                has_service_report = unwritten.is_some();
+                urgency = unwritten.urgency();
                 self.notify_executor(waiting.enqueue(generation, reports))
                     .await;
                 burst = if idle_since.elapsed() < BURST_PAUSE {
@@ -151,7 +147,7 @@ impl WriterTask {
             }
             let generation = *isolation_watch.borrow_and_update();
             while let Ok((generation, reports, unwritten)) = inbox.try_recv() {
-                has_service_report |= unwritten.is_some();
+                urgency = urgency.max(unwritten.urgency());
                 self.notify_executor(waiting.enqueue(generation, reports))
                     .await;
             }
@@ -175,7 +171,7 @@ impl WriterTask {
             let targets = crate::node::guarded_targets(&cib, &command, &self.me.to_string());
             let (client, seq) = self.raft.next_write();
             let write = ClientWrite::cib(client, seq, command);
-            let unwritten = has_service_report.then(|| BACKLOG.results());
+            let unwritten = BACKLOG.results(urgency);
             let written = tokio::select! {
                 written = write_until_done(&self.raft, write) => written,
                 _ = isolation_watch.changed() => WriteResult::Abandoned,

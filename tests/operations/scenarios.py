@@ -170,6 +170,26 @@ def operator(fencing, command, before=None):
     c.judge(20)
 
 
+@family("none:outward power:inward none:inward:fails power:outward:fails")
+def new_replica(fencing, direction, primary=None):
+    """A clone's notifications do not pass host3's firewall. That costs host3 its services only if a promotion waits."""
+    c = Judged(fencing)
+    db = primitive("db", "op monitor interval=4s role=Promoted") + "clone dbs db meta promotable=true notify=true\n"
+    c.add(db + "location at dbs rule role=Promoted 5000: #uname eq host2\nlocation late dbs -inf: host1", ["db"], 2)
+    c.begin(*[3] * bool(primary), keep=[] if primary else ["db"])
+    c.drop(3, **{direction: "tcp dport 5405"})
+    c.crm("-F configure delete late")
+    c.judge(35)
+    if primary:
+        assert where("on-host3"), "host3 was lost too early"
+        c[2].run("rm /run/ledger-db")
+        c.await_takeover()
+    else:
+        c[3].run("nft delete table ip faults")
+    c.await_action(1, "start")
+    c.judge(3)
+
+
 @family("none:reload none:demote power:demote")
 def degraded(fencing, work):
     """One of three voters is down. Work on another must be refused or harmless."""

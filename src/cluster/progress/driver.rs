@@ -8,8 +8,9 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::attribute_recovery;
-use super::backlog::Backlog;
+use super::backlog::{Backlog, Urgency};
 use super::monitor::{Effect, MIN_TIMEOUT_MS, Monitor, Observation, OwnRecord, Peer, PeerRecord};
+use super::planned_recovery;
 use super::two_node::{self, PairObservation};
 use crate::attributes;
 use crate::cib::status::node_state::NodeState;
@@ -31,8 +32,8 @@ const STEP_INTERVAL: Duration = Duration::from_millis(500);
 const VERDICT_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between two tests of a working connection to the leader.
 const TEST_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval between two checks for a recovery that waits for a node attribute.
-const ATTRIBUTE_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between two checks for a recovery that waits for a node attribute or a notification.
+const RECOVERY_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between two test writes to the store.
 const DISK_TEST_INTERVAL: Duration = Duration::from_secs(10);
 /// Time after which a test has failed.
@@ -94,6 +95,7 @@ pub async fn run(
         driver.report(),
         driver.test_idle_disk(),
         driver.watch_attributes(),
+        driver.watch_notifications(),
         driver.test_leader(),
         driver.lead(),
         driver.judge_peer()
@@ -151,9 +153,26 @@ impl Driver {
     async fn watch_attributes(&self) {
         let mut unwritten = None;
         loop {
-            sleep(ATTRIBUTE_INTERVAL).await;
+            sleep(RECOVERY_INTERVAL).await;
             let is_waiting = !self.can_commit() && self.attribute_holds_up_recovery().await;
-            unwritten = is_waiting.then(|| unwritten.unwrap_or_else(|| self.backlog.results()));
+            let begin = || self.backlog.results(Urgency::Always);
+            unwritten = is_waiting.then(|| unwritten.unwrap_or_else(begin));
+        }
+    }
+
+    /// Keeps an overdue notification from counting for as long as no recovery is planned.
+    async fn watch_notifications(&self) {
+        loop {
+            let previous = Mono::now();
+            sleep(RECOVERY_INTERVAL).await;
+            if !self.backlog.has_notification_before(previous) {
+                continue;
+            }
+            let (now, cib) = (Mono::now(), self.raft.local().cib.clone());
+            let check = move || planned_recovery::is_planned(&cib, &input_at(wall_s()));
+            if !tokio::task::spawn_blocking(check).await.unwrap_or(true) {
+                self.backlog.record_no_recovery(now);
+            }
         }
     }
 

@@ -13,9 +13,10 @@ mod attribute_recovery;
 mod backlog;
 mod driver;
 mod monitor;
+mod planned_recovery;
 mod restart;
 mod two_node;
 
-pub use backlog::{Backlog, BacklogEntry};
+pub use backlog::{Backlog, BacklogEntry, Urgency};
 pub use driver::{disk_failure, leaderless_ms, peers_without_disk, run};
 pub use restart::check_restart;

@@ -153,7 +153,8 @@ impl ConnectionWriter {
         };
         let (client, seq) = self.raft.next_write();
         let write = ClientWrite::cib(client, seq, command.from(origin).at(wall_s()));
-        let _unwritten = crate::deliver::BACKLOG.results();
+        // Any report may wait behind this write, uncounted.
+        let _unwritten = crate::deliver::BACKLOG.results(crate::progress::Urgency::Always);
         tokio::select! {
             biased;
             written = result_writer::write_until_done(&self.raft, write) => written,
