@@ -28,31 +28,45 @@ pub(super) fn members_event(members: &BTreeMap<NodeId, Member>) -> Event {
 /// Callback that writes the cluster's name and members to a file.
 pub(super) type MemberListWriter = Box<dyn Fn(&str, &BTreeMap<NodeId, Member>) + Send + Sync>;
 
-/// Returns a callback that maintains `corosync.conf` in the node directory. Systole does not need
-/// the file, so write errors are only logged.
-pub(super) fn corosync_conf_writer(paths: &Paths, config: &NodeConfig) -> MemberListWriter {
-    let (paths, uuid) = (paths.clone(), config.cluster.simple().to_string());
-    Box::new(move |cluster, members| {
-        let text = corosync_conf::text(cluster, &uuid, members.values());
-        write_if_changed(&paths.data.join(corosync_conf::NAME), &text);
-        // pcs cannot restore a backup in which this is a link. Corosync's own file stays.
-        let public = Path::new("/etc/corosync/corosync.conf");
-        let is_generated =
-            |it: String| it.contains(&uuid) || it.lines().next() == text.lines().next();
-        if crate::runtime::replaces_pacemaker(&paths)
-            && std::fs::read_to_string(public).is_ok_and(is_generated)
-        {
-            write_if_changed(public, &text);
+/// Returns a callback that maintains `corosync.conf` in the node directory. A thread writes the
+/// file, because the disk may hang. Systole does not need it, so write errors are only logged.
+pub(super) fn corosync_conf_writer(
+    paths: &Paths,
+    config: &NodeConfig,
+) -> std::io::Result<MemberListWriter> {
+    let uuid = config.cluster.simple().to_string();
+    let (texts, inbox) = std::sync::mpsc::channel::<String>();
+    let (paths, own_uuid) = (paths.clone(), uuid.clone());
+    let thread = std::thread::Builder::new().name("member-list".into());
+    thread.spawn(move || {
+        while let Ok(text) = inbox.recv() {
+            let newest = inbox.try_iter().last().unwrap_or(text);
+            write_corosync_conf(&paths, &own_uuid, &newest);
         }
-    })
+    })?;
+    Ok(Box::new(move |cluster, members| {
+        let _ = texts.send(corosync_conf::text(cluster, &uuid, members.values()));
+    }))
+}
+
+fn write_corosync_conf(paths: &Paths, uuid: &str, text: &str) {
+    write_if_changed(&paths.data.join(corosync_conf::NAME), text);
+    // pcs cannot restore a backup in which this is a link. Corosync's own file stays.
+    let public = Path::new("/etc/corosync/corosync.conf");
+    let is_generated = |it: String| it.contains(uuid) || it.lines().next() == text.lines().next();
+    if crate::runtime::replaces_pacemaker(paths)
+        && std::fs::read_to_string(public).is_ok_and(is_generated)
+    {
+        write_if_changed(public, text);
+    }
 }
 
 fn write_if_changed(path: &Path, text: &str) {
     if !path.is_symlink() && std::fs::read_to_string(path).is_ok_and(|old| old == text) {
         return;
     }
-    // Replace atomically, since clients may read it at any time. No fsync, which would block
-    // the daemon's loop; the file is rewritten at each start.
+    // Replace atomically, since clients may read it at any time. It needs no fsync, because each
+    // start rewrites it.
     let new = path.with_extension("new");
     let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, path));
     if let Err(error) = written {

@@ -362,7 +362,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         highest_term,
         shared: Arc::clone(&shared),
         guard_client: Arc::clone(&guard_client),
-        write_member_list: super::notifications::corosync_conf_writer(&paths, &config),
+        write_member_list: super::notifications::corosync_conf_writer(&paths, &config)?,
         guard_upgrade: GuardUpgrade::new(program.clone()),
         new_guard: {
             let data = paths.data.clone();
