@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::task::block_in_place;
 use tokio::time::Instant;
 
 use crate::process::describe_bind_error;
@@ -118,7 +119,7 @@ impl ListenAddresses {
             if desired != applied && is_usable(&desired) {
                 if desired != self.config.addresses || !applied.is_empty() {
                     tracing::info!("this node now listens on {}", format_addresses(&desired));
-                    let written = NodeConfig::move_to(&desired, &self.paths);
+                    let written = block_in_place(|| NodeConfig::move_to(&desired, &self.paths));
                     if let Err(e) = written {
                         tracing::error!(
                             error = %e,

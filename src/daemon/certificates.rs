@@ -1,6 +1,6 @@
 //! Driver for `renewal.rs`: generates, signs and stores keys, reconnects, and reports the result to
 //! the cluster. Renewal does not interrupt traffic: old connections are used until the new ones
-//! work.
+//! work. Files are written in `block_in_place`, so that a hung disk stops no worker thread.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -9,6 +9,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep};
 
 use super::outcome::{Failure, check_accepted, write_failure};
@@ -85,12 +86,17 @@ impl CertificateManager {
             _ => None,
         };
         if let Some(only) = only {
-            ClusterCa::retire_previous(&self.paths.data, &only)?;
+            block_in_place(|| ClusterCa::retire_previous(&self.paths.data, &only))?;
         }
         let all = ClusterCa::all(&self.paths.data)?.into_iter();
         let all = all.map(|it| (it.fingerprint(), Arc::new(it))).collect();
         *self.ca_keys.lock().expect("lock is not poisoned") = all;
         Ok(())
+    }
+
+    fn store_next_ca(&self, authority: &ClusterCa) -> Result<(), crate::rpc::Error> {
+        block_in_place(|| authority.store_as_next(&self.paths.data))?;
+        self.reload_ca_keys()
     }
 
     fn held_ca(&self, authority: &str) -> Option<Arc<ClusterCa>> {
@@ -196,7 +202,7 @@ impl CertificateManager {
         match step {
             RenewalStep::Trust(all) => {
                 let pems: Vec<String> = all.iter().map(|it| it.pem.clone()).collect();
-                self.keys.trust(&pems).map_err(|e| e.to_string())?;
+                block_in_place(|| self.keys.trust(&pems)).map_err(|e| e.to_string())?;
                 tracing::info!(
                     "updated the trusted CAs; this node now trusts {}",
                     all.len()
@@ -236,7 +242,7 @@ impl CertificateManager {
             }
         };
         let der = crate::rpc::parse_certificate(&pem).map_err(|e| e.to_string())?;
-        self.keys.replace(&key, &der).map_err(|e| e.to_string())?;
+        block_in_place(|| self.keys.replace(&key, &der)).map_err(|e| e.to_string())?;
         tracing::info!("this node now uses certificate generation {generation}");
         self.peers.renew();
         let started = Instant::now();
@@ -315,10 +321,7 @@ impl CertificateManager {
         if fetched.fingerprint() != authority {
             return Err("the peer sent the key of a different CA than requested".into());
         }
-        fetched
-            .store_as_next(&self.paths.data)
-            .map_err(|e| e.to_string())?;
-        self.reload_ca_keys().map_err(|e| e.to_string())
+        self.store_next_ca(&fetched).map_err(|e| e.to_string())
     }
 
     /// Queries the other members in turn and returns the first successful response.
@@ -429,13 +432,11 @@ impl CertificateManager {
         self.reload_ca_keys().map_err(tls)?;
         let before = state.authorities.get(1);
         let before = before.and_then(|newest| self.held_ca(&newest.fingerprint));
-        new.store_as_next(&self.paths.data).map_err(tls)?;
-        self.reload_ca_keys().map_err(tls)?;
+        self.store_next_ca(&new).map_err(tls)?;
         let response = self.raft.change(ClusterChange::Keys(change)).await;
         let response = response.map_err(write_failure)?;
         if let (Err(rejection), Some(before)) = (check_accepted(&response), before) {
-            before.store_as_next(&self.paths.data).map_err(tls)?;
-            self.reload_ca_keys().map_err(tls)?;
+            self.store_next_ca(&before).map_err(tls)?;
             return Err(rejection);
         }
         check_accepted(&response)?;
