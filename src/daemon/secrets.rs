@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use tokio::sync::Mutex;
 
 use super::service::Service;
 use crate::cib::Cib;
@@ -34,10 +35,11 @@ const SAMPLED_PEERS: usize = 2;
 
 /// Handles a secrets request from another member or from this one.
 pub(super) async fn handle_request(dir: PathBuf, request: SecretRequest) -> PeerResponse {
-    // Writes block on fsync.
+    // A secret consists of several files, and several members may send it concurrently. Requests
+    // that wait for a hung disk must not each take a thread: agents are started from the same pool.
+    let lock = STORE_LOCK.lock().await;
     let done = tokio::task::spawn_blocking(move || {
-        // A secret consists of several files, and several members may send it concurrently.
-        let _lock = STORE_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = lock;
         apply_request(&dir, request)
     });
     match done.await {
@@ -47,7 +49,7 @@ pub(super) async fn handle_request(dir: PathBuf, request: SecretRequest) -> Peer
     }
 }
 
-static STORE_LOCK: Mutex<()> = Mutex::new(());
+static STORE_LOCK: Mutex<()> = Mutex::const_new(());
 
 fn apply_request(dir: &Path, request: SecretRequest) -> std::io::Result<Vec<Secret>> {
     match request {
