@@ -298,11 +298,13 @@ pub struct RemoteKeys {
 struct RemoteKeysInner {
     paths: Paths,
     cluster: uuid::Uuid,
+    /// Never locked during a disk write, because new connections need it.
     current: Mutex<RemoteTlsState>,
-    /// A new key that has no certificate yet.
+    /// A new key that has no certificate yet. Its lock also serializes the updates of `current`.
     new: Mutex<Option<KeyAndCsr>>,
 }
 
+#[derive(Clone)]
 struct RemoteTlsState {
     /// Key and certificate, as PEM.
     pair: String,
@@ -341,13 +343,14 @@ impl RemoteKeys {
     /// Fails without changes if the file cannot be written.
     pub fn trust(&self, pems: &[String]) -> Result<(), Error> {
         let trusted = pems.concat();
-        let mut current = self.current();
-        if pems.is_empty() || current.trusted == trusted {
+        let _updating = self.inner.new.lock().expect("no panic while held");
+        let mut next = self.current().clone();
+        if pems.is_empty() || next.trusted == trusted {
             return Ok(());
         }
-        current.server = build_server_config(self.inner.cluster, &current.pair, &trusted)?;
+        next.server = build_server_config(self.inner.cluster, &next.pair, &trusted)?;
         node::write_private_file(&self.inner.paths.data.join("ca.pem"), &trusted)?;
-        current.trusted = trusted;
+        *self.current() = RemoteTlsState { trusted, ..next };
         Ok(())
     }
 
@@ -372,14 +375,14 @@ impl RemoteKeys {
         let key = new.as_ref();
         let key = key.ok_or_else(|| Error::Tls("no certificate was requested".into()))?;
         let pair = key.key_pem.clone() + certificate;
-        let mut current = self.current();
-        let credentials = self.credentials(&pair, &current.trusted)?;
+        let mut next = self.current().clone();
+        let credentials = self.credentials(&pair, &next.trusted)?;
         if credentials.issuer().is_none() {
             return Err(Error::Tls("the certificate is from an unknown CA".into()));
         }
-        current.server = credentials.server_config(true)?;
+        next.server = credentials.server_config(true)?;
         node::write_private_file(&self.inner.paths.data.join("remote.pem"), &pair)?;
-        current.pair = pair;
+        *self.current() = RemoteTlsState { pair, ..next };
         *new = None;
         Ok(())
     }

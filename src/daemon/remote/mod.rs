@@ -18,6 +18,7 @@
 //! (`write.rs`).
 
 mod driver;
+mod key_updates;
 pub(super) mod machine;
 mod node;
 mod pid1;

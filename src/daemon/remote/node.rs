@@ -17,6 +17,7 @@ use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
+use super::key_updates::{self, KeyUpdate};
 use super::pid1;
 use super::session::{ConnectionId, Effect, Event, RemoteSession};
 use crate::cib::Cib;
@@ -30,7 +31,7 @@ use crate::rpc::{
 };
 use crate::stop::ShutdownHandle;
 use crate::terms::{CrmExit, NodeName};
-use crate::{command, reload, start, systemd_unit};
+use crate::{command, reload, runtime, start, systemd_unit};
 
 /// `systole remote`.
 #[derive(Debug, Clone, Default, Args)]
@@ -162,7 +163,7 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     let stamp_file = StampFile(paths.data.join("connection"));
     let stamp = stamp_file.read();
 
-    let (executor, reports) = executor::driver::start(executor::driver::Config {
+    let settings = executor::driver::Config {
         place: start::agent_environment(&paths, &name),
         limit: executor::driver::Config::default_concurrency(),
         state_dir: paths.data.join("executor"),
@@ -171,7 +172,10 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
         // The guard enforces leases. A remote node has no lease; it is fenced instead.
         guard: None,
         ready: None,
-    });
+    };
+    let registry = runtime::agent_registry_path(&paths);
+    let (executor, reports) =
+        executor::driver::start_with_agent_registry(settings, Arc::default(), registry);
     let (connections, incoming) = mpsc::channel(16);
     let (_listening, address) = listen(options, &keys, connections).await?;
     let shutdown_handle = ShutdownHandle::new();
@@ -193,10 +197,12 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     );
 
     let (events, inbox) = mpsc::unbounded_channel();
+    let outbox = events.clone();
+    let send = move |connection, message| drop(outbox.send(Input::Send(connection, message)));
     let driver = Driver {
         session: RemoteSession::new(rand::random::<u64>().max(1), stamp),
         stamp_file,
-        keys,
+        key_updates: key_updates::spawn(keys, send)?,
         executor,
         proxy,
         connections: BTreeMap::new(),
@@ -276,12 +282,14 @@ enum Input {
     Exit,
     /// A client request. The number matches the response to the waiting client.
     Request(u64, Caller, Box<AdminRequest>),
+    /// A message that results from a key update.
+    Send(ConnectionId, FromRemote),
 }
 
 struct Driver {
     session: RemoteSession,
     stamp_file: StampFile,
-    keys: RemoteKeys,
+    key_updates: std::sync::mpsc::Sender<KeyUpdate>,
     executor: executor::driver::Handle,
     proxy: Arc<Proxy>,
     connections: BTreeMap<ConnectionId, mpsc::Sender<FromRemote>>,
@@ -316,6 +324,10 @@ impl Driver {
                 Some(input) = inbox.recv() => match input {
                     Input::Session(event) => event,
                     Input::Exit => return Ok(()),
+                    Input::Send(connection, message) => {
+                        self.send(connection, message);
+                        continue;
+                    }
                     Input::Request(number, caller, request) => {
                         self.forward_request(current, number, caller, request);
                         continue;
@@ -330,7 +342,7 @@ impl Driver {
                     Effect::SetConnection(connection) => {
                         current = connection;
                         if let Some(connection) = connection {
-                            self.report_certificate(connection);
+                            self.update_keys(KeyUpdate::Report(connection));
                         }
                         self.proxy
                             .set_connection(connection.is_some().then(|| events.clone()));
@@ -397,46 +409,20 @@ impl Driver {
                     );
                 }
             }
-            Effect::Trust(pems) => {
-                if let Err(e) = self.keys.trust(&pems) {
-                    tracing::warn!(
-                        error = %e,
-                        "failed to update the trusted CAs; keeping the previous set: {e}"
-                    );
-                }
+            Effect::Trust(pems) => self.update_keys(KeyUpdate::Trust(pems)),
+            Effect::Renew(connection) => self.update_keys(KeyUpdate::Renew(connection)),
+            Effect::Certificate(connection, pem) => {
+                self.update_keys(KeyUpdate::Install(connection, pem));
             }
-            Effect::Renew(connection) => match self.keys.generate_key() {
-                Ok(request) => self.send(connection, FromRemote::Sign(request)),
-                Err(e) => tracing::warn!(
-                    error = %e,
-                    "failed to generate a key for a new certificate: {e}"
-                ),
-            },
-            Effect::Certificate(connection, pem) => match self.keys.replace(&pem) {
-                Ok(()) => {
-                    tracing::info!("this remote node has a new certificate");
-                    self.report_certificate(connection);
-                }
-                Err(e) => tracing::warn!(
-                    error = %e,
-                    "failed to install the new certificate; keeping the previous one: {e}"
-                ),
-            },
             Effect::Response(number, response) => self.proxy.on_response(number, *response),
             Effect::SetConnection(_) | Effect::Exit => {}
         }
         Ok(())
     }
 
-    /// Reports this node's certificate, so that the member can decide whether to renew it.
-    fn report_certificate(&mut self, connection: ConnectionId) {
-        match self.keys.certificate_info() {
-            Ok(certificate) => self.send(connection, FromRemote::Shows(certificate)),
-            Err(e) => tracing::warn!(
-                error = %e,
-                "failed to read this remote node's certificate: {e}"
-            ),
-        }
+    fn update_keys(&self, update: KeyUpdate) {
+        // The thread runs for as long as this sender exists.
+        let _ = self.key_updates.send(update);
     }
 
     /// Sends a message. If the queue is full, disconnects; the member reconnects and everything is
