@@ -71,10 +71,10 @@ class Judged(Cluster):
     3 s) or broken.
     """
 
-    def __init__(self, fencing, roles=("voter",) * 3, options="", devices=None):
+    def __init__(self, fencing, roles=("voter",) * 3, options="", devices=None, preparation=""):
         sh(f"cp {HERE}/Ledger {HERE}/switch /mnt; touch {LEDGER}")
         self.fencing, self.fenced, self.needed = fencing, [], []
-        super().__init__(PREPARATION + WATCHDOG * (fencing == "watchdog"), roles)
+        super().__init__(PREPARATION + preparation + WATCHDOG * (fencing == "watchdog"), roles)
         self.began = time.time()
         text = {"none": "property stonith-enabled=false\n", "watchdog": "property stonith-watchdog-timeout=10s\n"}
         text = text.get(fencing, devices or switch("power")) + "rsc_defaults resource-stickiness=1000\n"

@@ -190,6 +190,36 @@ def new_replica(fencing, direction, primary=None):
     c.judge(3)
 
 
+@family("none:members power:members power:own-address+authority power:secret power:authority:remote")
+def frozen_disk(fencing, changes, role="voter"):
+    """Changes that host3 stores in files must not keep it from recovering its service while its disk hangs."""
+    commands = {
+        "members": "ip address add 192.0.2.21/24 dev eth0; crm cluster set-address host1 192.0.2.11 192.0.2.21",
+        "own-address": "crm cluster set-address host3 192.0.2.13 192.0.2.23",
+        "authority": "crm cluster rotate-certificate --authority",
+        # Each peer then asks host3 for newer secrets every 10 s.
+        "secret": "crm resource secret spare set passwd x; crm resource param spare show passwd && sleep 45",
+    }
+    disk = sh("truncate -s 200M /mnt/image; mkfs.ext4 -q /mnt/image; losetup -f --show /mnt/image")[1].strip()
+    sh(f"mkdir /mnt/data; mount {disk} /mnt/data; losetup -d {disk}; cp -a {disk} /mnt/disk; rmdir /mnt/data/lost+found")
+    mount = "[ $HOSTNAME != host3 ] || mount -m /mnt/disk /var/lib/systole\n"
+    c = serving(fencing, "quick", 3, roles=["voter", "voter", role], preparation=mount)
+    c[3].run("ip address add 192.0.2.23/24 dev eth0")
+    c.load(primitive("spare", "meta target-role=Stopped"))
+    c.begin()
+    sh("fsfreeze -f /mnt/data")
+    try:
+        for change in changes.split("+"):
+            c[1].run(commands[change])
+        sleep(12)
+        c[3].run("rm /run/ledger-svc")
+        c.await_takeover()
+        c.judge(10)
+    finally:
+        sh("fsfreeze -u /mnt/data")
+    c.judge(5)
+
+
 @family("none:reload none:demote power:demote")
 def degraded(fencing, work):
     """One of three voters is down. Work on another must be refused or harmless."""
