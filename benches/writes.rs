@@ -19,9 +19,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use systole::cib::Command;
-use systole::clock::{Mono, boot_us};
-use systole::rpc::{AdminRequest, AdminResponse, Client};
 use systole::xml::Element;
+use systole_cluster::rpc::{AdminRequest, AdminResponse, Client};
+use systole_host::clock::{Mono, boot_us};
 
 fn main() {
     let runtime = tokio::runtime::Builder::new_multi_thread()

@@ -5,21 +5,22 @@
 //! | Read and change a CIB | [`cib`], [`xml`], [`terms`] |
 //! | Parse and print crm shell syntax | [`language`] |
 //! | Compute what the cluster would do | [`policy`], [`graph`], [`simulate`] |
-//! | Query or change a running cluster | [`cli::access`] |
+//! | Query or change a running cluster | [`cli::access`], [`cli::failure`], [`rpc`] |
 //!
-//! The other modules are deprecated for use outside Systole. They remain for programs that were
-//! written against earlier releases. `docs/library.md` has an example.
+//! `docs/library.md` has an example.
 
-mod released;
+pub use systole_core::{cib, graph, language, policy, simulate, terms, xml};
 
-pub use released::cli::cli;
-pub use released::cluster::{
-    agents, alerts, attributes, coordinator, executor, fencer, node, presence, raft, sbd, wire,
-};
-pub use released::core::{cib, graph, language, seeded, simulate, terms, xml};
-pub use released::host::{balance, blocks, clock, counts, files, net, process, vip, vrrp};
-pub use released::policy::policy;
-pub use released::programs::{daemon, demo, web};
-pub use released::rpc::rpc;
-#[doc(hidden)]
-pub use systole_core::typed_index;
+/// Access to a cluster or a CIB file, as the command-line tools have it.
+pub mod cli {
+    pub use systole_admin::{access, failure};
+}
+
+/// The admin protocol: the requests that a node's daemon accepts on its socket, and its responses.
+pub mod rpc {
+    pub use systole_cluster::rpc::{
+        AdminCall, AdminRequest, AdminResponse, CertificateSummary, ChangeNotice, Client,
+        ClusterStatus, Error, PathState, PathStatus, Paths, Question, UnconfirmedChangeInfo,
+        call_all_blocking, call_blocking,
+    };
+}

@@ -7,7 +7,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
-use systole::{balance, cli, daemon, demo, sbd, vip, vrrp, web};
+use systole_cluster::sbd;
+use systole_host::{balance, vip, vrrp};
+use {systole_cli as cli, systole_daemon as daemon, systole_lab as lab, systole_web as web};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -202,7 +204,7 @@ enum Command {
     #[command(after_help = "Example:\n  systole schemas /usr/share/pacemaker")]
     Schemas {
         /// Output directory
-        #[arg(default_value = cli::schemas::DEFAULT_DIR)]
+        #[arg(default_value = systole_admin::schemas::DEFAULT_DIR)]
         dir: PathBuf,
     },
     /// Print completions for a shell
@@ -315,7 +317,7 @@ fn main() -> ExitCode {
 }
 
 fn dispatch() -> ExitCode {
-    if let Some(code) = systole::process::launch_if_called() {
+    if let Some(code) = systole_host::process::launch_if_called() {
         return ExitCode::from(code);
     }
     let args: Vec<String> = std::env::args_os()
@@ -329,7 +331,7 @@ fn dispatch() -> ExitCode {
         systole_host::balance::director::called_as,
         vrrp::called_as,
         cli::cmd::simulate::called_as,
-        demo::dispatch,
+        lab::dispatch,
         daemon::remote::called_as,
         sbd::run_if_invoked_as_sbd,
         cli::entry::called_as,

@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use systole::rpc::{LoginCodeStore, TokenSigner, matches_host};
-use systole::web::remote_access::parse;
+use systole_cluster::rpc::{LoginCodeStore, TokenSigner, matches_host};
+use systole_web::remote_access::parse;
 
 fuzz_target!(|text: &str| {
     let names = ["host1".to_owned(), "*.example.org".to_owned(), "192.0.2.11".to_owned()];

@@ -34,8 +34,6 @@ pub mod show;
 pub mod terminal;
 pub mod waiting;
 
-mod released;
-
 #[cfg(test)]
 #[path = "../../tests/support/fixtures.rs"]
 mod fixtures;

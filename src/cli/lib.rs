@@ -27,7 +27,5 @@ pub mod shell;
 pub mod tools;
 pub mod watch;
 
-mod released;
-
 #[cfg(test)]
 mod tests;

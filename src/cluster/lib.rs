@@ -39,8 +39,6 @@ pub mod rpc;
 
 pub mod readiness;
 
-mod released;
-
 #[cfg(test)]
 #[path = "../../tests/support/fixtures.rs"]
 mod fixtures;

@@ -18,8 +18,6 @@ pub mod policy;
 
 pub mod simulate;
 
-mod released;
-
 #[cfg(test)]
 #[path = "../../tests/support/fixtures.rs"]
 mod fixtures;

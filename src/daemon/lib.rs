@@ -40,7 +40,6 @@ mod pair;
 mod preflight;
 mod process_alias;
 mod readiness;
-mod released;
 mod reload;
 pub mod remote;
 mod renewal;

@@ -35,8 +35,6 @@ pub mod health_check;
 #[doc(hidden)]
 pub mod kernel_events;
 
-mod released;
-
 #[cfg(test)]
 #[path = "../../tests/support/fixtures.rs"]
 mod fixtures;

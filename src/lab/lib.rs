@@ -26,7 +26,6 @@ mod fence;
 mod host_init;
 mod network;
 mod outages;
-mod released;
 mod report;
 mod run;
 mod soak;

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use systole::clock::wall_ms;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab, LabConfig};
+use systole_host::clock::wall_ms;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Lab, LabConfig};
 
 use crate::lab::{PROGRAM, Ran, Stage, furnish, machine};
 

@@ -18,10 +18,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::mount::{MsFlags, mount};
-use systole::cli::links;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{Lab, LabConfig};
 use systole::xml::{self, Element, Limits, XPath};
+use systole_admin::links;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{Lab, LabConfig};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[("lab::hold", "/", hold)];
 
@@ -110,7 +110,7 @@ pub(crate) fn furnish() {
         }
     }
     let schemas = top.join("schemas");
-    systole::cli::schemas::write(&schemas).unwrap();
+    systole_admin::schemas::write(&schemas).unwrap();
     bind_if_there(&schemas, Path::new("/usr/share/pacemaker"));
     let state = top.join("state");
     for name in ["cib", "pengine", "cores", "blackbox"] {
@@ -126,7 +126,7 @@ pub(crate) fn furnish() {
     fs::write(&hosts, "").unwrap();
     bind(&hosts, Path::new("/etc/hosts"));
     let agents = top.join("agents");
-    systole::agents::install(&agents, Path::new(PROGRAM)).unwrap();
+    systole_cluster::agents::install(&agents, Path::new(PROGRAM)).unwrap();
     let there = Path::new("/usr/lib/ocf/resource.d");
     if there.is_dir() {
         let (others, both) = (top.join("ocf-others"), top.join("ocf"));

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
+use systole_lab::namespaces::{NamespaceSide, enter_namespaces};
 
 use crate::fixtures;
 

@@ -178,7 +178,7 @@ fn simulate(input: &Path, options: &[OsString], args: &[String]) -> (String, Str
     words.extend(options.iter().cloned());
     words.extend(args.iter().map(OsString::from));
     let (mut out, mut errors) = (Vec::new(), Vec::new());
-    let run = AssertUnwindSafe(|| systole::cli::cmd::simulate::run(&words, &mut out, &mut errors));
+    let run = AssertUnwindSafe(|| systole_cli::cmd::simulate::run(&words, &mut out, &mut errors));
     let ended = catch_unwind(run);
     let mut errors = String::from_utf8_lossy(&errors).into_owned();
     if let Err(panic) = ended {

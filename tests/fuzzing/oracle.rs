@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 
-use systole::cli::watch::{
+use systole::xml::{Element, write};
+use systole_cli::watch::{
     ComparisonCase, SchedulerResult, with_legacy_option_names, without_version_specific_rows,
 };
-use systole::xml::{Element, write};
 
 use crate::checks::Problem;
 use crate::generate::input;
@@ -89,7 +89,7 @@ pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
     let ours = answer(
         &|words| {
             let (mut out, mut errors) = (Vec::new(), Vec::new());
-            systole::cli::cmd::simulate::run(words, &mut out, &mut errors);
+            systole_cli::cmd::simulate::run(words, &mut out, &mut errors);
             Some(String::from_utf8_lossy(&out).into_owned())
         },
         &file,

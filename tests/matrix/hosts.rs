@@ -15,9 +15,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use systole::demo::disk_freezer::StallTiming;
-use systole::demo::impairment::Impairment;
-use systole::demo::lab::{CLIENT, Job, Lab, LabConfig, Output};
+use systole_lab::disk_freezer::StallTiming;
+use systole_lab::impairment::Impairment;
+use systole_lab::lab::{CLIENT, Job, Lab, LabConfig, Output};
 
 use crate::faults::Fault;
 

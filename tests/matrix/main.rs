@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::{env, fs, io};
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
-use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
+use systole_lab::namespaces::{NamespaceSide, enter_namespaces};
 use tempfile::TempDir;
 
 use cell::Cell;

@@ -13,7 +13,7 @@ use std::thread;
 use std::time::Duration;
 
 use regex::Regex;
-use systole::clock::boot_us;
+use systole_host::clock::boot_us;
 
 use crate::cell::{Activity, Cell, Fencing, Place, Sequel, Topology};
 use crate::faults::Impact;

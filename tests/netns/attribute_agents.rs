@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
-use systole::demo::cluster::Cluster;
+use systole_lab::cluster::Cluster;
 
 use crate::balance::shell;
 use crate::cluster::lab_of;

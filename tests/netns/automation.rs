@@ -8,8 +8,8 @@ use std::thread;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::Lab;
+use systole_lab::cluster::{Cluster, Prober};
+use systole_lab::lab::Lab;
 
 use crate::cluster::{VIP, lab_of};
 

@@ -8,8 +8,8 @@
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Job, Lab, Output};
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Job, Lab, Output};
 
 use crate::vip::lab;
 

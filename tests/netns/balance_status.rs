@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab};
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Lab};
 
 use crate::vip::lab;
 

@@ -1,7 +1,7 @@
 //! Nodes whose heartbeats pass while their RPC port or large packets are blocked.
 
 use rustix::process::Signal;
-use systole::demo::cluster::Cluster;
+use systole_lab::cluster::Cluster;
 
 use crate::balance::shell;
 use crate::cluster::{Stage, VIP, lab_of, on_stage_with};

@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use systole::clock::boot_us;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{Lab, LabConfig};
+use systole_host::clock::boot_us;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{Lab, LabConfig};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (

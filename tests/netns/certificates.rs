@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole::clock::boot_us;
+use systole_host::clock::boot_us;
 
 use crate::cluster::{Stage, on_stage_of};
 use crate::paths::{nothing_lost, status, undisturbed};

@@ -9,9 +9,9 @@ use std::thread;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole::clock::boot_us;
-use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::{Lab, LabConfig};
+use systole_host::clock::boot_us;
+use systole_lab::cluster::{Cluster, Prober};
+use systole_lab::lab::{Lab, LabConfig};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use systole::demo::lab::{CLIENT, Lab};
+use systole_lab::lab::{CLIENT, Lab};
 
 const PYTHON: &str = "/usr/bin/python3";
 

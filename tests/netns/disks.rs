@@ -7,8 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use systole::clock::boot_us;
-use systole::demo::disk_freezer::StallTiming;
+use systole_host::clock::boot_us;
+use systole_lab::disk_freezer::StallTiming;
 
 use crate::cluster::{Stage, on_file_systems, on_file_systems_of, on_stage_of};
 

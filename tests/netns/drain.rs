@@ -3,8 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab};
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Lab};
 
 use crate::connections::Talk;
 use crate::vip::{agent, lab, shell};

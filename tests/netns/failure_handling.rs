@@ -1,6 +1,6 @@
 //! Failures that the host reports, health checks, and recovery beside a slow action.
 
-use systole::demo::lab::Lab;
+use systole_lab::lab::Lab;
 
 use crate::cluster::lab_of;
 use crate::takeover::{Logged, NO_FENCING};

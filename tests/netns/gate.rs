@@ -8,10 +8,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use systole::clock::boot_us;
-use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::{Lab, LabConfig};
+use systole_host::clock::boot_us;
 use systole_host::net::gate::{GateControl, GateTables};
+use systole_lab::cluster::{Cluster, Prober};
+use systole_lab::lab::{Lab, LabConfig};
 
 use crate::balance::shell;
 use crate::cluster::{Stage, VIP};

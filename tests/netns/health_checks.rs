@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole::demo::lab::Lab;
+use systole_lab::lab::Lab;
 
 use crate::balance::{SECOND, agent_with, nginx, shell};
 use crate::vip::lab;

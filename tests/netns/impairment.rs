@@ -4,8 +4,8 @@
 use std::thread;
 use std::time::Duration;
 
-use systole::clock::boot_us;
-use systole::demo::impairment::Impairment;
+use systole_host::clock::boot_us;
+use systole_lab::impairment::Impairment;
 
 use crate::cluster::on_stage_of;
 use crate::paths::{nothing_lost, status};

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Job, Lab};
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Job, Lab};
 
 use crate::balance::NGINX_TEMP_PATHS;
 use crate::cluster::lab_of;

@@ -1,8 +1,8 @@
 //! Continuing on the last node, and the return of the others.
 
 use rustix::process::Signal;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::Lab;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::Lab;
 
 use crate::cluster::lab_of;
 use crate::takeover::{Logged, NO_FENCING, POWER};

@@ -123,7 +123,7 @@ fn leader_is_fenced_once(stage: &Stage<'_>) {
         .into_iter()
         .find(|it| *it != leader)
         .unwrap();
-    let fault_us = systole::clock::boot_us();
+    let fault_us = systole_host::clock::boot_us();
     let command = ["stonith_admin", "--fence", &leader];
     let program = stage.lab.program().display().to_string();
     let argv = [&[program.as_str()], &command[..]].concat();
@@ -149,7 +149,7 @@ fn peer_with_a_failed_stop_is_fenced_once(stage: &Stage<'_>) {
     let agent = stage.lab.disk(&peer).join("agents/ocf/systole/stuck");
     std::fs::write(&agent, "#!/bin/sh\n[ $1 != monitor ] || exit 7\nexit 1\n").unwrap();
     std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let fault_us = systole::clock::boot_us();
+    let fault_us = systole_host::clock::boot_us();
     let xml = r#"<primitive id="stuck" class="ocf" provider="systole" type="stuck"/>"#;
     let program = stage.lab.program().display().to_string();
     let argv = [&program, "cibadmin", "-C", "-o", "resources", "-X", xml];

@@ -1,8 +1,8 @@
 //! Imports whose addresses or virtual servers share one resource.
 
 use rustix::process::Signal;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::Lab;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::Lab;
 
 use crate::balance::shell;
 use crate::cluster::lab_of;

@@ -2,8 +2,8 @@
 //! and by API token, including on a node that is partitioned from the others, and after the loss of
 //! the node that served the session.
 
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab};
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Lab};
 
 use crate::cluster::lab_of;
 

@@ -19,7 +19,7 @@ use std::process::{Command, ExitCode};
 use std::sync::RwLock;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
-use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
+use systole_lab::namespaces::{NamespaceSide, enter_namespaces};
 
 use fixtures::in_ci;
 

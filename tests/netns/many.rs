@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::Lab;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::Lab;
 
 use crate::balance::shell;
 use crate::cluster::lab_of;

@@ -1,7 +1,7 @@
 //! A read token sees no secret in any view, and cannot confirm a guess.
 
 use serde_json::{Value, json};
-use systole::demo::cluster::Cluster;
+use systole_lab::cluster::Cluster;
 
 use crate::cluster::lab_of;
 use crate::outages::install_agent;

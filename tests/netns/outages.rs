@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::Value;
-use systole::clock::boot_us;
-use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::Lab;
+use systole_host::clock::boot_us;
+use systole_lab::cluster::{Cluster, Prober};
+use systole_lab::lab::Lab;
 
 use crate::cluster::{Stage, lab_of};
 use crate::metrics::{page, value};

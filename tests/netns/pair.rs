@@ -6,10 +6,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole::clock::boot_us;
-use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::{CLIENT, Lab, Output};
-use systole::demo::prober::ProbeReply;
+use systole_host::clock::boot_us;
+use systole_lab::cluster::{Cluster, Prober};
+use systole_lab::lab::{CLIENT, Lab, Output};
+use systole_lab::prober::ProbeReply;
 
 use crate::cluster::lab_of;
 use crate::vrrp::{has_partner, keepalived, shell};

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole::clock::boot_us;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{Job, Lab, LabConfig};
+use systole_host::clock::boot_us;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{Job, Lab, LabConfig};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use systole::demo::lab::Lab;
+use systole_lab::lab::Lab;
 
 use crate::cluster::{Stage, on_stage_of};
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use rustix::process::Signal;
 use serde_json::{Map, Value, json};
-use systole::demo::lab::Job;
+use systole_lab::lab::Job;
 
 use crate::cluster::{Stage, on_stage_of};
 

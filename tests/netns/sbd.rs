@@ -8,9 +8,9 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use systole::clock::Mono;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::Lab;
+use systole_host::clock::Mono;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::Lab;
 
 use crate::cluster::lab_of;
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use systole::demo::lab::Lab;
-use systole::demo::service;
+use systole_lab::lab::Lab;
+use systole_lab::service;
 
 use crate::vip::lab;
 

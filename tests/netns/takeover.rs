@@ -7,8 +7,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::Lab;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::Lab;
 
 use crate::cluster::lab_of;
 use crate::released::{released, unpack_program};

@@ -4,7 +4,7 @@
 use std::thread;
 use std::time::Duration;
 
-use systole::clock::boot_us;
+use systole_host::clock::boot_us;
 
 use crate::cluster::{Stage, on_stage_of};
 

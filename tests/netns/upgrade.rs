@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole::clock::boot_us;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::Lab;
-use systole::raft::Level;
+use systole_cluster::raft::Level;
+use systole_host::clock::boot_us;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::Lab;
 
 use crate::cluster::{Stage, lab_of, on_stage_with};
 use crate::released::{released, unpack_program};

@@ -5,9 +5,9 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab, LabConfig, Output};
-use systole::demo::prober::ProbeLog;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Lab, LabConfig, Output};
+use systole_lab::prober::ProbeLog;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("vip::moves_in_milliseconds", moves_in_milliseconds),
@@ -116,11 +116,11 @@ fn moves_in_milliseconds() {
         }
     };
     wait_for("host1");
-    let before = systole::clock::boot_us();
+    let before = systole_host::clock::boot_us();
     assert_eq!(code(&lab, "host1", "stop", vip), 0);
     assert_eq!(code(&lab, "host2", "start", vip), 0);
     let record = wait_for("host2");
-    let silence = record.longest_gap(before, systole::clock::boot_us());
+    let silence = record.longest_gap(before, systole_host::clock::boot_us());
     println!("moved manually: outage of {:.1} ms", silence.ms());
     assert!(
         record

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::{CLIENT, Job, Lab, Output};
-use systole::demo::prober::ProbeLog;
+use systole_lab::cluster::{Cluster, Prober};
+use systole_lab::lab::{CLIENT, Job, Lab, Output};
+use systole_lab::prober::ProbeLog;
 
 use crate::vip::lab;
 
@@ -147,7 +147,7 @@ fn answered_by(
         let answers = record().answers;
         answers.last().is_some_and(|a| a.who == host) && lab.holders(VIP) == [host]
     });
-    let silence = record().longest_gap(since_us, systole::clock::boot_us());
+    let silence = record().longest_gap(since_us, systole_host::clock::boot_us());
     println!("{what}: outage of {:.0} ms", silence.ms());
     silence.ms()
 }
@@ -158,7 +158,7 @@ fn fails_over_to_and_from_keepalived() {
     }
     let lab = lab(2);
     let record = ask_always(&lab);
-    let now = systole::clock::boot_us;
+    let now = systole_host::clock::boot_us;
     let partner = keepalived(&lab, "host2", &theirs(100, ""));
     answered_by(&lab, &record, "host2", now(), "keepalived alone");
 
@@ -381,7 +381,7 @@ fn recovers_from_a_link_failure() {
     }
     let lab = lab(2);
     let record = ask_always(&lab);
-    let now = systole::clock::boot_us;
+    let now = systole_host::clock::boot_us;
     keepalived(&lab, "host2", &theirs(100, ""));
     done(&lab, "host1", "start", &ours(150, ""));
     answered_by(&lab, &record, "host1", now(), "we are master");
@@ -480,7 +480,7 @@ fn moves_within_the_cluster() {
     std::fs::set_permissions(&tool, executable).unwrap();
 
     let record = ask_always(&lab);
-    let now = systole::clock::boot_us;
+    let now = systole_host::clock::boot_us;
     // A slow notify script does not delay the migration.
     let slow = ours(150, "; notify_backup=/bin/sleep 4");
     done(&lab, "host1", "start", &slow);
@@ -515,7 +515,7 @@ fn clients_keep_the_virtual_mac() {
     }
     let lab = lab(2);
     let record = ask_always(&lab);
-    let now = systole::clock::boot_us;
+    let now = systole_host::clock::boot_us;
     let parameters = ours(150, "; vmac=true");
     let learnt = || shell(&lab, CLIENT, &format!("ip neighbour show {VIP}"));
     for host in ["host1", "host2"] {
@@ -562,7 +562,7 @@ fn is_moved_by_a_cluster() {
     });
     std::thread::sleep(4 * SECOND);
     let second = if first == "host1" { "host2" } else { "host1" };
-    let before = systole::clock::boot_us();
+    let before = systole_host::clock::boot_us();
     cluster
         .crm_on_any_host(&["resource", "move", "gw", second])
         .unwrap();
@@ -571,7 +571,7 @@ fn is_moved_by_a_cluster() {
     });
     let silence = prober
         .record()
-        .longest_gap(before, systole::clock::boot_us());
+        .longest_gap(before, systole_host::clock::boot_us());
     println!("moved by the cluster: outage of {:.0} ms", silence.ms());
     assert!(silence.ms() < 1000.0, "{silence:?}");
     assert_eq!(

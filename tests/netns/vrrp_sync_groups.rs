@@ -4,8 +4,8 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab, Output};
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Lab, Output};
 
 use crate::cluster::lab_of;
 use crate::vrrp::{agent, has_partner, keepalived, shell, until};

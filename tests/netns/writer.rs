@@ -8,8 +8,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use systole::cib::Command;
-use systole::rpc::{AdminRequest, AdminResponse, Client};
 use systole::xml::Element;
+use systole_cluster::rpc::{AdminRequest, AdminResponse, Client};
 use uuid::Uuid;
 
 /// Results of a writer.

@@ -6,10 +6,10 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use systole::daemon::simulation::{
+use systole_core::seeded::Bug;
+use systole_daemon::simulation::{
     GENERATED, SCENARIOS, TAKEOVER_SCENARIOS, find_detecting_seed, find_detecting_seed_in, run,
 };
-use systole::seeded::Bug;
 
 fn number(name: &str, usual: u64) -> u64 {
     std::env::var(name)

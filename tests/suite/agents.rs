@@ -8,11 +8,11 @@ mod keepalived;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use systole::executor::agent::AgentEnvironment;
-use systole::executor::driver::run_agent;
-use systole::executor::{Invocation, Outcome};
-use systole::process::{self, ProcessExit};
 use systole::terms::{AgentName, NodeName};
+use systole_cluster::executor::agent::AgentEnvironment;
+use systole_cluster::executor::driver::run_agent;
+use systole_cluster::executor::{Invocation, Outcome};
+use systole_host::process::{self, ProcessExit};
 
 /// Timeout for hung processes. It is generous, so that a busy machine does not cause failures.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -27,8 +27,11 @@ impl Lab {
     fn new() -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let root = dir.path();
-        systole::agents::install(&root.join("own"), Path::new(env!("CARGO_BIN_EXE_systole")))
-            .expect("writable");
+        systole_cluster::agents::install(
+            &root.join("own"),
+            Path::new(env!("CARGO_BIN_EXE_systole")),
+        )
+        .expect("writable");
         for sub in ["tools", "rsctmp", "data"] {
             std::fs::create_dir(root.join(sub)).expect("writable");
         }

@@ -146,7 +146,8 @@ fn short_agent_name_resolves_to_the_third_party_agent() {
     assert!(agents("heartbeat").contains("IPaddr2"));
     let providers = machine.said("crm_resource --list-ocf-alternatives IPaddr2");
     assert_eq!(providers, "heartbeat\n");
-    systole::agents::install(&machine.at("own"), Path::new(SYSTOLE)).expect("agents are written");
+    systole_cluster::agents::install(&machine.at("own"), Path::new(SYSTOLE))
+        .expect("agents are written");
     let own = machine.call("crm_resource --show-metadata ocf:systole:IPaddr2");
     assert!(
         own.status.success(),

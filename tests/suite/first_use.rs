@@ -218,7 +218,7 @@ fn joining_learner_causes_no_lease_loss() {
     cluster.eventually("the voters grant the leases", |c| {
         let raised = format!(
             "the cluster's level is {}",
-            systole::raft::Level::MAX_SUPPORTED
+            systole_cluster::raft::Level::MAX_SUPPORTED
         );
         c.file("log1").contains(&raised)
     });

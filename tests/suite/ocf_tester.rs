@@ -36,7 +36,7 @@ fn all_own_agents_pass_ocf_tester() {
     if std::fs::hard_link(SYSTOLE, &program).is_err() {
         std::fs::copy(SYSTOLE, &program).expect("the binary can be copied");
     }
-    systole::agents::install(&place.join("agents"), &program).expect("writable");
+    systole_cluster::agents::install(&place.join("agents"), &program).expect("writable");
     // Stub `attrd_updater`, which would need a running cluster.
     write(&place.join("attrd_updater"), "#!/bin/sh\nexit 0\n");
     write(
@@ -48,7 +48,7 @@ fn all_own_agents_pass_ocf_tester() {
 
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let port = listener.local_addr().expect("bound").port();
-    let ours = systole::agents::ocf_scripts().map(|(name, _)| name);
+    let ours = systole_cluster::agents::ocf_scripts().map(|(name, _)| name);
     let mut failed = Vec::new();
     for agent in ours.chain(systole_cluster::agents::ALL_NATIVE) {
         let parameters = match agent {

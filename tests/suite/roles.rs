@@ -85,7 +85,7 @@ fn node_that_joined_as_a_witness_signs_certificates_after_its_promotion() {
     cluster.say(4, &join(4, &cluster.say(1, "token --role witness")));
     cluster.daemon(4);
     cluster.eventually("n4 is up", |c| c.run(4, &["crm", "cluster", "wait", "5"]).0);
-    let key_file = systole::rpc::Paths::new(Some(cluster.home(4)))
+    let key_file = systole_cluster::rpc::Paths::new(Some(cluster.home(4)))
         .data
         .join("ca.key");
     assert!(!key_file.exists());

@@ -19,8 +19,8 @@ use std::process::{Command, Stdio};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use systole::cib::{Cib, schema};
-use systole::cli::schemas;
 use systole::xml::{Element, Limits, write};
+use systole_admin::schemas;
 
 /// Number of mutations per CIB.
 const BREAKS: usize = 6;

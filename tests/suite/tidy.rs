@@ -47,8 +47,6 @@ const ORDER: [&str; 43] = [
     "progress",
     "rpc",
     "readiness",
-    // Each crate's deprecated method names: they may use any module, and no module uses them.
-    "released",
 ];
 
 /// Crates that consist of several layered components. Each of the other crates is one component, so
@@ -67,7 +65,7 @@ const SIBLINGS: [&str; 7] = [
 ];
 
 /// Layers of the crates `admin` and `cli`, lowest first: a file imports its own layer and those below it.
-const CLI: [&str; 35] = [
+const CLI: [&str; 34] = [
     "out",
     "terminal",
     "failure",
@@ -101,7 +99,6 @@ const CLI: [&str; 35] = [
     "prompt",
     "man",
     "entry",
-    "released",
     "tests",
 ];
 

@@ -14,10 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use systole::raft::{Level, Member, Raft, State, Transport, TransportError};
-use systole::rpc::{NodeConfig, Paths};
 use systole::terms::{DateTime, NodeId};
 use systole::xml::write::pretty;
+use systole_cluster::raft::{Level, Member, Raft, State, Transport, TransportError};
+use systole_cluster::rpc::{NodeConfig, Paths};
 
 use super::fencing_live::free_addresses;
 use super::one_node::{SYSTOLE, guards_of};

@@ -6,7 +6,7 @@ use fantoccini::elements::Element;
 use fantoccini::{Client, ClientBuilder, Locator};
 use hyper_util::client::legacy::connect::HttpConnector;
 use serde_json::{Value, json};
-use systole::demo::lab::Lab;
+use systole_lab::lab::Lab;
 use tokio::runtime::Runtime;
 
 pub(crate) const DRIVER: &str = "/usr/bin/chromedriver";

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{Lab, LabConfig};
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{Lab, LabConfig};
 
 use crate::browser::Browser;
 use crate::fixture::patiently;

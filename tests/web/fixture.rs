@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::{Lab, LabConfig};
+use systole_lab::cluster::{Cluster, Prober};
+use systole_lab::lab::{Lab, LabConfig};
 
 use crate::browser::Browser;
 

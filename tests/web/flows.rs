@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use systole::clock::boot_us;
+use systole_host::clock::boot_us;
 
 use crate::browser::Browser;
 use crate::fixture::{Stage, on_stage};

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use serde_json::json;
-use systole::demo::service;
+use systole_lab::service;
 
 use crate::browser::Browser;
 use crate::fixture::{Stage, on_empty_stage, patiently};

@@ -21,7 +21,7 @@
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
+use systole_lab::namespaces::{NamespaceSide, enter_namespaces};
 
 mod accessibility;
 mod browser;

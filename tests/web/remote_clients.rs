@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use systole::demo::lab::CLIENT;
+use systole_lab::lab::CLIENT;
 
 use crate::browser::Browser;
 use crate::fixture::{Stage, on_stage, patiently};

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use nix::mount::{MsFlags, mount};
 use rustix::process::Signal;
-use systole::cli::links;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Job, Lab, LabConfig, Output};
+use systole_admin::links;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Job, Lab, LabConfig, Output};
 
 use super::sequence::{HOSTS, hosts};
 

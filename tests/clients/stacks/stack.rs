@@ -6,9 +6,9 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use systole::clock::wall_ms;
-use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab, LabConfig};
+use systole_host::clock::wall_ms;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::{CLIENT, Lab, LabConfig};
 
 use crate::guide::{self, Step};
 use crate::lab::{PROGRAM, Ran, Stage, furnish, machine};

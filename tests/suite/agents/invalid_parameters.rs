@@ -64,7 +64,7 @@ fn passes_validation(agent: &str, params: Params<'_>) -> bool {
 
 /// Installs the native agents and creates a link. Returns false if there can be no link.
 async fn prepare(lab: &Lab) -> bool {
-    systole::agents::install(&lab.place.own_agents, Path::new(SYSTOLE)).expect("writable");
+    systole_cluster::agents::install(&lab.place.own_agents, Path::new(SYSTOLE)).expect("writable");
     written_down(
         &lab.place.tools.join("attrd_updater"),
         &lab.dir.path().join("log"),
@@ -90,7 +90,7 @@ async fn probe(lab: &Lab, agent: &str, params: Params<'_>, rc: i32) {
 
 #[test]
 fn only_start_and_validation_fail() {
-    let scripts = systole::agents::ocf_scripts().map(|(name, _)| name);
+    let scripts = systole_cluster::agents::ocf_scripts().map(|(name, _)| name);
     for name in scripts.chain(systole_cluster::agents::ALL_NATIVE) {
         assert!(MISTAKES.iter().any(|it| it.0 == name), "add {name}");
     }

@@ -8,9 +8,9 @@
 //! checked in `src/cluster/rpc/tests/released_messages.rs`.
 
 use serde_json::Value;
-use systole::raft::ClientWrite;
-use systole::rpc::{self, AdminCall, AdminRequest, PeerCall, PeerRequest, Question};
-use systole::{attributes, fencer};
+use systole_cluster::raft::ClientWrite;
+use systole_cluster::rpc::{self, AdminCall, AdminRequest, PeerCall, PeerRequest, Question};
+use systole_cluster::{attributes, fencer};
 
 use super::round_trip::{assert_preserved, round_trip};
 

@@ -1,9 +1,9 @@
 //! The agent reference, from the agents' metadata.
 
-use systole::agents::{ALERT, FENCE, NATIVE_FENCE, ocf_scripts};
-use systole::executor::agent::metadata;
 use systole::terms::text::is_true;
 use systole::xml::Element;
+use systole_cluster::agents::{ALERT, FENCE, NATIVE_FENCE, ocf_scripts};
+use systole_cluster::executor::agent::metadata;
 
 use super::output;
 use super::page::{Page, code, code_list, prose};

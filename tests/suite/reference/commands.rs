@@ -152,7 +152,7 @@ fn tools_page_is_current() {
         "The options of the [Pacemaker-compatible tools](../pacemaker-tools.md), without `--help` \
          and `--version`.",
     );
-    let tools = systole::cli::links::names().filter(|name| *name != "crm");
+    let tools = systole_admin::links::names().filter(|name| *name != "crm");
     let mut tools: Vec<&str> = tools.collect();
     tools.sort_unstable();
     let links: Vec<String> = tools.iter().map(|name| link(name, name)).collect();

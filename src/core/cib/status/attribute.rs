@@ -190,14 +190,6 @@ pub fn clear_failures(node: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>
     }
 }
 
-/// Replaces each character that an id may not contain with a dot.
-#[doc(hidden)]
-#[deprecated(note = "use `xml::id_of`, which also checks the first character")]
-pub fn sanitize(text: &str) -> String {
-    let is_allowed = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.');
-    text.replace(|c| !is_allowed(c), ".")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
