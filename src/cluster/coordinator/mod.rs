@@ -29,13 +29,13 @@ pub mod restart_backoff;
 mod types;
 mod walk;
 
+#[doc(hidden)]
+pub use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 pub use abort::{Abort, Completion};
 pub use driver::{Handle, Planner, spawn};
 #[doc(hidden)]
 pub use join::state_of;
 pub use join::watched_sbd_disks;
-#[doc(hidden)]
-pub use machine::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 pub use machine::{CoordinatorMachine, Settings};
 pub use minority::{isolated_cib, with_all_resources_stopped, with_node_lost};
 pub(crate) use remote::remote_node_names;

@@ -3,20 +3,12 @@
 //! false result. Repeating the plan does not help. The plan is reported and retried with
 //! exponential backoff. Any other event still triggers a plan immediately.
 
-use super::*;
-
-/// The reason for requesting a plan, least significant first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum PlanReason {
-    /// A transition has come to rest at its slow actions.
-    FollowUp,
-    /// A timer expired.
-    TimerExpired,
-    /// A transition or an awaited action completed, and nothing else changed.
-    Complete,
-    /// The cluster state changed.
-    StateChanged,
-}
+use super::CoordinatorMachine;
+use super::schedule::PlanReason;
+use crate::clock::Mono;
+use crate::coordinator::join;
+use crate::graph::{Action, ActionKind, Graph, Task};
+use crate::terms::Verb;
 
 /// Number of times that the same plan must repeat before backoff begins. The first repeat may be
 /// legitimate: a change may have arrived too late for the original plan.
@@ -95,17 +87,9 @@ impl CoordinatorMachine {
     /// Requests a plan, after a pause if commands keep being rejected.
     pub(super) fn request_plan_unless_pausing(&mut self, now: Mono, reason: PlanReason) {
         match self.repeats.is_pausing() {
-            true => self.recheck_by(now.plus(REJECTION_PAUSE_MS)),
-            false => self.request_plan(reason),
+            true => self.schedule.recheck_by(now.plus(REJECTION_PAUSE_MS)),
+            false => self.schedule.request(reason),
         }
-    }
-
-    /// Whether the latest plan was made only because actions have ended.
-    fn is_continuation(&self) -> bool {
-        matches!(
-            self.last_plan_reason,
-            PlanReason::Complete | PlanReason::FollowUp
-        )
     }
 
     /// Whether the plan only repeats actions that the previous transition has completed and that
@@ -113,6 +97,7 @@ impl CoordinatorMachine {
     /// blocked, and the cancellation of a monitor for as long as its failure is in the history.
     pub(super) fn only_repeats_unrecorded<'a>(
         &self,
+        reason: PlanReason,
         actions: impl Iterator<Item = &'a Action>,
     ) -> bool {
         let is_repeat = |it: &Action| {
@@ -120,17 +105,21 @@ impl CoordinatorMachine {
             (it.task == Verb::Notify || is_cancelled) && self.repeats.was_planned(it)
         };
         let mut real = (actions.filter(|it| it.kind != ActionKind::Pseudo)).peekable();
-        self.is_continuation() && real.peek().is_some() && real.all(is_repeat)
+        reason.is_continuation() && real.peek().is_some() && real.all(is_repeat)
     }
 
     /// Whether the plan only repeats shutdowns that the previous transition has approved. The
     /// policy engine schedules them until the nodes have left, so this is not a lack of progress.
     pub(super) fn only_repeats_shutdowns<'a>(
         &self,
+        reason: PlanReason,
         mut actions: impl Iterator<Item = &'a Action>,
     ) -> bool {
         let is_approved = |action: &Action| {
-            let node = action.node.as_ref().and_then(|node| self.id_of(&node.name));
+            let node = action
+                .node
+                .as_ref()
+                .and_then(|node| self.membership.id_of(&node.name));
             // This node learns of its approval only from a transition that is not aborted.
             let other = node.filter(|id| *id != self.settings.me);
             let state = other.and_then(|id| join::state_of(&self.cib, id));
@@ -138,7 +127,7 @@ impl CoordinatorMachine {
                 && state.is_some_and(|state| state.get("expected") == Some("down"))
                 && self.repeats.was_planned(action)
         };
-        self.is_continuation() && actions.all(is_approved)
+        reason.is_continuation() && actions.all(is_approved)
     }
 }
 
@@ -151,7 +140,7 @@ fn action_labels(graph: &Graph) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::graph::Synapse;
+    use crate::graph::{ActionId, Synapse};
 
     fn graph(keys: &[&str]) -> Graph {
         let start = || Task::Resource(Verb::Start);

@@ -4,8 +4,13 @@
 //! `dc-deadtime`. The first leader marks it in its `node_state`, because the next one cannot tell a
 //! cold start from the loss of a node, which must not wait.
 
-use super::*;
+use super::CoordinatorMachine;
+use super::writes::WritePurpose;
+use crate::cib::Command;
+use crate::coordinator::join::{self, LossProof};
+use crate::coordinator::types::{Effect, PeerLiveness};
 use crate::lifecycle::{AWAITED_ATTRIBUTE, is_awaited};
+use crate::terms::NodeId;
 use crate::xml::Element;
 
 fn awaited_command(id: &str, is_awaited: bool) -> Command {
@@ -24,23 +29,21 @@ pub(super) fn arrival_command(state: &Element) -> Option<Command> {
 impl CoordinatorMachine {
     /// Whether no member is known to have stayed up. That ends with the first recorded join.
     pub(super) fn is_cold_start(&self) -> bool {
-        let stayed_up = |(id, peer): (&NodeId, &PeerLiveness)| {
-            let PeerLiveness::Alive { incarnation } = peer else {
-                return false;
-            };
-            let startup = self.startup_of(*id);
+        let stayed_up = |(id, incarnation): (NodeId, u64)| {
+            let startup = self.membership.startup(id);
             startup.boot == 0
-                || join::state_of(&self.cib, *id).is_some_and(|state| {
+                || join::state_of(&self.cib, id).is_some_and(|state| {
                     state.get("incarnation") == Some(incarnation.to_string().as_str())
                         || startup.has_stayed_up(state)
                 })
         };
-        !self.peers.iter().any(stayed_up)
+        !self.membership.alive().any(stayed_up)
     }
 
     /// Whether joins must wait, because a member whose state is still unknown may have stayed up.
     pub(super) fn awaits_all_peers(&self) -> bool {
-        !self.members.keys().all(|id| self.peers.contains_key(id)) && self.is_cold_start()
+        let is_unreported = |id| self.membership.liveness(id).is_none();
+        self.membership.member_ids().any(is_unreported) && self.is_cold_start()
     }
 
     /// Marks the members that a cold start finds missing.
@@ -48,16 +51,17 @@ impl CoordinatorMachine {
         if !self.is_cold_start() || self.loss_proof() != LossProof::Fencing {
             return;
         }
-        for (id, name) in self.members.clone() {
+        for id in Vec::from_iter(self.membership.member_ids()) {
             let is_unheard = matches!(
-                self.peers.get(&id),
+                self.membership.liveness(id),
                 Some(
                     PeerLiveness::Suspect { heard: false } | PeerLiveness::Silent { heard: false }
                 )
             );
             let is_unmarked = join::state_of(&self.cib, id)
                 .is_some_and(|state| state.get("expected") != Some("down") && !is_awaited(state));
-            if is_unheard && is_unmarked && !self.is_writing_membership(id) {
+            if is_unheard && is_unmarked && !self.writes.changes_membership(id) {
+                let name = self.membership.name_of(id);
                 effects.push(Effect::Say(format!(
                     "the cluster is starting: waiting for {name} until dc-deadtime has passed"
                 )));
@@ -69,7 +73,7 @@ impl CoordinatorMachine {
 
     /// Returns a member's state. The end of its old lease says nothing about a node that is booting.
     pub(super) fn liveness_of(&self, id: NodeId) -> Option<PeerLiveness> {
-        let peer = *self.peers.get(&id)?;
+        let peer = self.membership.liveness(id)?;
         let is_booting = peer == PeerLiveness::Expired
             && join::state_of(&self.cib, id).is_some_and(is_awaited)
             && self.loss_proof() == LossProof::Fencing;

@@ -1,8 +1,10 @@
 //! Keeps new work away from a node that commands cannot reach. A command for it would wait until
 //! the node counts as lost, and so cost it the resources that it runs.
 
-use super::*;
-use crate::coordinator::ownership;
+use std::collections::BTreeSet;
+
+use crate::cib::Cib;
+use crate::coordinator::{cib_diff, ownership};
 use crate::degradation::Degradation;
 use crate::xml::Element;
 

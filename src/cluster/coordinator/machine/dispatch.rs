@@ -1,6 +1,16 @@
 //! Action dispatch: where each action is sent, and its deadline. // rules/cluster §9.3
 
-use super::*;
+use std::sync::Arc;
+
+use super::writes::{ActionRef, WritePurpose, transaction};
+use super::{CoordinatorMachine, failure};
+use crate::cib::Command;
+use crate::clock::Mono;
+use crate::coordinator::abort::Abort;
+use crate::coordinator::types::{ActionCommand, Effect, NodeLevelAction};
+use crate::coordinator::{join, remote, walk};
+use crate::graph::{Action, ActionKind, Task};
+use crate::terms::{NodeName, TransitionKey, Verb};
 
 /// Returns the node whose executor receives an action: the action's target node or, for a remote
 /// node, the member that hosts its connection.
@@ -33,18 +43,6 @@ pub(super) fn parse_duration_ms(text: Option<&str>) -> u64 {
     crate::terms::span::ms_or_zero(text)
 }
 
-/// Wraps commands in a transaction. A single command is returned as is, because transactions cannot
-/// be nested.
-pub(super) fn transaction(mut commands: Vec<Command>) -> Command {
-    match commands.pop() {
-        Some(only) if commands.is_empty() => only,
-        last => {
-            commands.extend(last);
-            Command::transaction(commands)
-        }
-    }
-}
-
 /// Returns the command that records whether a remote node is in maintenance, so that the next
 /// policy engine run can detect a change. // rules/cluster §8.3
 fn maintenance_command(node: &crate::graph::NodeMaintenance) -> Command {
@@ -64,7 +62,7 @@ impl CoordinatorMachine {
         action: Action,
         effects: &mut Vec<Effect>,
     ) {
-        let key = transition_key(&self.uuid, at.transition, &action);
+        let key = self.transition_key(at, &action);
         let t = self.transition_mut(at);
         t.downed.extend(action.downed.iter().cloned());
         // If a reconnected remote node loses its history, it has restarted, unknown to this graph.
@@ -74,7 +72,7 @@ impl CoordinatorMachine {
         if walk::activates(&action) {
             let node = executor_node(&action).map(NodeName::as_str);
             for name in node.into_iter().chain(action.meta("migrate_target")) {
-                self.end_late_fencing(name);
+                self.membership.end_late_fencing(name);
             }
         }
         match action.kind {
@@ -108,7 +106,7 @@ impl CoordinatorMachine {
     /// has closed its connections, and must stop its own resources even if their stops are ordered
     /// after such an action.
     fn may_skip(&self, at: ActionRef, action: &Action) -> bool {
-        matches!(self.authority, CommandAuthority::Alone(_))
+        self.is_alone()
             && action.router.is_some()
             && !walk::activates(action)
             && !self.execution(at).precedes_activation(action.id)
@@ -135,7 +133,7 @@ impl CoordinatorMachine {
             self.fail(at);
             return;
         }
-        let Some(node) = executor_node(&action).and_then(|name| self.id_of(name)) else {
+        let Some(node) = executor_node(&action).and_then(|name| self.membership.id_of(name)) else {
             let name = executor_node(&action)
                 .map(ToString::to_string)
                 .unwrap_or_default();
@@ -146,7 +144,7 @@ impl CoordinatorMachine {
             );
             return;
         };
-        let is_isolated = matches!(self.authority, CommandAuthority::Alone(_));
+        let is_isolated = self.is_alone();
         if is_isolated && node != self.settings.me {
             self.fail_action(
                 at,
@@ -169,7 +167,7 @@ impl CoordinatorMachine {
 
     pub(super) fn fail_action(&mut self, at: ActionRef, reason: &str, effects: &mut Vec<Effect>) {
         self.fail(at);
-        if !matches!(self.authority, CommandAuthority::Alone(_)) {
+        if !self.is_alone() {
             self.abort(Abort::restart("Action lost"), reason, effects);
         }
     }
@@ -196,8 +194,8 @@ impl CoordinatorMachine {
                     .as_ref()
                     .map(|r| r.id.to_string())
                     .unwrap_or_default();
-                let executor = executor_node(action).and_then(|name| self.id_of(name));
-                let is_isolated = matches!(self.authority, CommandAuthority::Alone(_));
+                let executor = executor_node(action).and_then(|name| self.membership.id_of(name));
+                let is_isolated = self.is_alone();
                 if is_isolated && executor != Some(self.settings.me) {
                     let reason = format!("no quorum: cannot delete the history of {rsc} on {name}");
                     self.fail_action(at, &reason, effects);

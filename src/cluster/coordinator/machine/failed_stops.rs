@@ -1,18 +1,22 @@
 //! Records the decision on failed stops (`containment`) before each plan.
 
-use super::*;
-use crate::cib::Op;
+use super::CoordinatorMachine;
+use super::schedule::PlanReason;
+use super::writes::{WritePurpose, transaction};
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record;
+use crate::cib::{Command, Op};
 use crate::coordinator::containment::{self, Decision, History, Votes};
 use crate::coordinator::ownership;
+use crate::coordinator::types::{CommandAuthority, Effect, NodeLevelAction};
+use crate::terms::TransitionKey;
 
 impl CoordinatorMachine {
     /// Sets what quorum rests on. Until then, every failed stop gets its node fenced.
     pub(in crate::coordinator) fn set_votes(&mut self, votes: Votes) {
         self.votes = Some(votes);
         if containment::blocks(self.cib.status()).next().is_some() {
-            self.request_plan(PlanReason::StateChanged);
+            self.schedule.request(PlanReason::StateChanged);
         }
     }
 
@@ -37,11 +41,7 @@ impl CoordinatorMachine {
         for history in &decision.corrected {
             commands.extend(self.forget_rejection(history, effects));
         }
-        self.write(
-            WritePurpose::Other,
-            dispatch::transaction(commands),
-            effects,
-        );
+        self.write(WritePurpose::Other, transaction(commands), effects);
         false
     }
 
@@ -51,7 +51,7 @@ impl CoordinatorMachine {
         effects.push(Effect::Say(format!(
             "{resource} has been changed or deleted: clearing its failure on {node}"
         )));
-        if let Some(id) = self.id_of(&node.into()) {
+        if let Some(id) = self.membership.id_of(&node.into()) {
             let key = TransitionKey {
                 action: 0,
                 transition: self.next_transition,

@@ -2,11 +2,12 @@
 //! fail counts on request. Executors update fail counts themselves, in the same write as the
 //! result. // rules/cluster §11
 
-use super::*;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record::{self, FailCountOffsets};
-use crate::cib::{Op, Target};
-use crate::terms::{AgentName, ExecStatus, OcfExit};
+use crate::cib::{Cib, Command, Op, Target};
+use crate::coordinator::{cib_diff, join};
+use crate::graph::{Action, Task};
+use crate::terms::{AgentName, ExecStatus, OcfExit, OpKey, RscId, TransitionKey, Verb};
 use crate::xml::Element;
 use crate::xml::xpath::literal;
 

@@ -1,9 +1,16 @@
 //! What differs below cluster level 4, where the log checks no lifecycle transitions.
 
-use super::*;
+use std::collections::BTreeSet;
+
+use super::CoordinatorMachine;
+use super::writes::{WritePurpose, transaction};
+use crate::cib::Command;
 use crate::cib::status::attribute;
 use crate::cib::status::node_state::{NodeIdentity, never_started_command};
+use crate::coordinator::join;
+use crate::coordinator::types::{CommandAuthority, Effect};
 use crate::lifecycle::Transition as Lifecycle;
+use crate::terms::{NodeId, NodeName};
 use crate::xml::Element;
 
 /// Call this once the cluster level allows lifecycle transitions.
@@ -20,7 +27,7 @@ impl CoordinatorMachine {
     ) -> Command {
         match self.authority {
             CommandAuthority::Leader(_) if self.has_lifecycle => transition.with(commands),
-            _ => dispatch::transaction(commands),
+            _ => transaction(commands),
         }
     }
 
@@ -28,16 +35,16 @@ impl CoordinatorMachine {
     /// resources, so that it is not fenced. From level 3, the join itself records that.
     pub(super) fn record_new_members(
         &mut self,
-        previous_members: &BTreeMap<NodeId, NodeName>,
+        previous_members: &BTreeSet<NodeId>,
         effects: &mut Vec<Effect>,
     ) {
         // Without a previous member list, no join has been observed.
-        if previous_members.is_empty() || !matches!(self.authority, CommandAuthority::Leader(_)) {
+        if previous_members.is_empty() || !self.is_leader() {
             return;
         }
-        for (id, name) in self.members.clone() {
-            let is_new =
-                !previous_members.contains_key(&id) && join::state_of(&self.cib, id).is_none();
+        for id in Vec::from_iter(self.membership.member_ids()) {
+            let name = self.membership.name_of(id);
+            let is_new = !previous_members.contains(&id) && join::state_of(&self.cib, id).is_none();
             if is_new && id != self.settings.me {
                 let command = never_started_command(id, &name);
                 self.write(WritePurpose::Membership(id), command, effects);

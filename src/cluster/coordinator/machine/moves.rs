@@ -3,7 +3,11 @@
 //! The start waits for that probe, but the graph lets the stop run at once. A node that has just
 //! joined runs nothing until it holds its lease, which would add up to a second to the outage.
 
-use super::*;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::coordinator::walk::{GraphExecution, is_probe};
+use crate::graph::{Action, ActionId};
+use crate::terms::{NodeName, Verb};
 
 /// The stops that wait. Demotions and the stops of a resource on several nodes never do, because
 /// they may end a second writer.

@@ -2,18 +2,26 @@
 //! while the ownership record shows that it may be active elsewhere. The check is independent of
 //! the operation history, on which the policy engine bases its decisions.
 
-use super::*;
+use super::membership::Membership;
+use super::writes::WritePurpose;
+use super::{CoordinatorMachine, renamed};
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record;
+use crate::cib::{Cib, Command};
+use crate::coordinator::join;
 use crate::coordinator::ownership::{self, LeaseExpiryAction, OwnershipEntry};
+use crate::coordinator::types::{Effect, PeerLiveness};
+use crate::graph::{Action, Task};
+use crate::seeded::{Bug, seeded};
 use crate::terms::text::is_true;
+use crate::terms::{NodeId, Verb};
 
 /// The ownership record, together with the failure detector's view of its nodes.
 pub(super) struct OwnershipCheck<'a> {
     /// `None` if the check is disabled. It is disabled without quorum, and below cluster level 3,
     /// which introduces ownership tracking.
     pub(super) cib: Option<&'a Cib>,
-    pub(super) peers: &'a BTreeMap<NodeId, PeerLiveness>,
+    pub(super) membership: &'a Membership,
 }
 
 impl<'a> OwnershipCheck<'a> {
@@ -58,9 +66,9 @@ impl<'a> OwnershipCheck<'a> {
 
     /// Returns the entries of unresponsive nodes that may stand for this resource's former id.
     fn predecessors(&self, cib: &'a Cib, start: &Action) -> Vec<OwnershipEntry<'a>> {
-        let peers = self.peers.iter();
+        let peers = self.membership.peers();
         let unresponsive = peers.filter(|(_, it)| !matches!(it, PeerLiveness::Alive { .. }));
-        let entries = unresponsive.flat_map(|(id, _)| renamed::predecessors(cib, *id, start));
+        let entries = unresponsive.flat_map(|(id, _)| renamed::predecessors(cib, id, start));
         entries.filter(|it| self.applies(cib, *it)).collect()
     }
 
@@ -79,9 +87,8 @@ impl<'a> OwnershipCheck<'a> {
     }
 
     fn peer(&self, owner: OwnershipEntry<'_>) -> Option<PeerLiveness> {
-        self.peers
-            .get(&NodeId(owner.node_id().parse().ok()?))
-            .copied()
+        self.membership
+            .liveness(NodeId(owner.node_id().parse().ok()?))
     }
 
     fn is_lost(&self, owner: OwnershipEntry<'_>) -> bool {
@@ -126,8 +133,7 @@ fn meta_limit(action: &Action, names: &[&str]) -> Option<usize> {
 impl CoordinatorMachine {
     /// The CIB in which the check looks up owners; see [`OwnershipCheck::cib`].
     pub(super) fn ownership_cib(&self) -> Option<Cib> {
-        let is_leader = matches!(self.authority, CommandAuthority::Leader(_));
-        let applies = self.checks_ownership && is_leader && !seeded(Bug::OwnershipIgnored);
+        let applies = self.checks_ownership && self.is_leader() && !seeded(Bug::OwnershipIgnored);
         applies.then(|| self.cib.clone())
     }
 
@@ -140,7 +146,7 @@ impl CoordinatorMachine {
         };
         let check = OwnershipCheck {
             cib: Some(&cib),
-            peers: &self.peers,
+            membership: &self.membership,
         };
         let mut probes = Vec::new();
         for action in (t.execution.ready_actions()).filter(|it| !check.is_blocked_until_expiry(it))

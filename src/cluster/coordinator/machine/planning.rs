@@ -1,65 +1,48 @@
 //! When the policy engine runs, and which part of its plan becomes a transition.
 //! // rules/cluster §9.1
 
-use super::*;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::backoff::SHUTDOWN_RETRY_MS;
+use super::schedule::{PlanReason, PlanRequest};
+use super::transition::Transition;
+use super::waves::Waves;
+use super::{CoordinatorMachine, dispatch, untracked};
+use crate::clock::Mono;
 use crate::coordinator::conflicts::{self, Conflicts, Deferred};
+use crate::coordinator::relations::Relations;
 use crate::coordinator::restart_backoff;
+use crate::coordinator::types::{CommandAuthority, Effect};
+use crate::coordinator::walk::{self, GraphExecution};
+use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
 use crate::policy::facts;
+use crate::terms::Verb;
 use crate::xml::Element;
 
-/// Delay before replanning after a policy engine panic, so that another node can take over.
-pub(super) const PLAN_RETRY_MS: u64 = 5_000;
-
-/// A plan that is being computed.
-#[derive(Debug)]
-pub(super) struct PlanRequest {
-    number: u64,
-    /// The CIB that the plan is for.
-    cib: Cib,
-    /// The actions of running transitions whose results that CIB lacks.
-    outstanding: Vec<Action>,
-    /// The same for operations that no transition tracks.
-    untracked: Vec<Action>,
-    /// The configurations of those transitions, if they have changed since.
-    earlier: Vec<Element>,
-}
-
 impl CoordinatorMachine {
-    /// Requests a plan. Of several reasons, the most significant is kept.
-    pub(super) fn request_plan(&mut self, reason: PlanReason) {
-        self.pending_plan = self.pending_plan.max(Some(reason));
-    }
-
-    /// Requests a plan no later than `at`.
-    pub(super) fn recheck_by(&mut self, at: Mono) {
-        self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
-    }
-
     pub(super) fn plan_if_due(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        if self.recheck_at.take_if(|at| *at <= now).is_some() {
-            self.request_plan(PlanReason::TimerExpired);
-        }
-        if self.planning.is_none()
-            && self.may_plan(now)
-            && self.pending_plan.is_some()
-            && self.ensure_containment(effects)
-            && self.has_transition_delay_elapsed(now)
-            && let Some(reason) = self.pending_plan.take()
+        self.schedule.request_recheck_if_due(now);
+        if self.schedule.is_running()
+            || self.schedule.requested().is_none()
+            || !self.may_plan(now)
+            || !self.ensure_containment(effects)
         {
-            let plan = self.next_plan;
-            self.next_plan += 1;
-            self.last_plan_reason = reason;
-            self.planning = Some(self.plan_request(plan));
-            let (cib, transition) = (self.planning_input(), self.next_transition);
+            return;
+        }
+        // A node without quorum does not wait.
+        let delay_ms =
+            (self.options().duration_ms("transition-delay")).filter(|_| self.is_leader());
+        if let Some(reason) = self.schedule.take_request(now, delay_ms) {
+            let request = self.plan_request(reason);
             effects.push(Effect::Plan {
-                plan,
-                cib,
-                transition,
+                plan: self.schedule.start(request),
+                cib: self.planning_input(),
+                transition: self.next_transition,
             });
         }
     }
 
-    fn plan_request(&mut self, number: u64) -> PlanRequest {
+    fn plan_request(&mut self, reason: PlanReason) -> PlanRequest {
         let (mut outstanding, mut earlier) = (Vec::new(), Vec::<Element>::new());
         for t in self.transitions.values_mut() {
             outstanding.extend(t.mark_awaited());
@@ -68,7 +51,7 @@ impl CoordinatorMachine {
             earlier.extend(changed);
         }
         PlanRequest {
-            number,
+            reason,
             cib: self.cib.clone(),
             outstanding,
             untracked: self.untracked_actions(),
@@ -89,47 +72,6 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Whether `transition-delay` has elapsed since the first change. A node without quorum does
-    /// not wait.
-    fn has_transition_delay_elapsed(&mut self, now: Mono) -> bool {
-        let is_leader = matches!(self.authority, CommandAuthority::Leader(_));
-        let is_delayed = is_leader && self.pending_plan == Some(PlanReason::StateChanged);
-        let delay_ms = (self.options().duration_ms("transition-delay")).filter(|_| is_delayed);
-        let elapsed = delay_ms.is_none_or(|ms| {
-            let until = *self.transition_delay_until.get_or_insert(now.plus(ms));
-            until <= now
-        });
-        if elapsed {
-            self.transition_delay_until = None;
-        }
-        elapsed
-    }
-
-    /// Handles a policy engine panic: retries the plan, and hands over leadership if the panic
-    /// persists. The same input may cause a panic on every node. Retrying is still useful, because
-    /// the input may change before the next attempt.
-    pub(super) fn on_plan_failed(
-        &mut self,
-        now: Mono,
-        plan: u64,
-        reason: String,
-        effects: &mut Vec<Effect>,
-    ) {
-        if self.planning.take_if(|it| it.number == plan).is_none() {
-            return;
-        }
-        self.recheck_at = Some(now.plus(PLAN_RETRY_MS));
-        // The first failure may have been caused by this node's policy cache. The planner has
-        // discarded that cache by now, so retry immediately.
-        match self.plan_failure.replace(reason) {
-            None => self.request_plan(PlanReason::StateChanged),
-            Some(_) => self.hand_over_after = self.hand_over_after.or(self.recheck_at),
-        }
-        if self.hand_over_after.take_if(|at| *at <= now).is_some() {
-            effects.push(Effect::HandOver);
-        }
-    }
-
     pub(super) fn on_planned(
         &mut self,
         now: Mono,
@@ -137,20 +79,19 @@ impl CoordinatorMachine {
         graph: Graph,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(mut request) = self.planning.take_if(|it| it.number == plan) else {
+        let Some(mut request) = self.schedule.finish(plan) else {
             return; // Requested under a previous authority.
         };
-        (self.plan_failure, self.hand_over_after) = (None, None);
         self.is_blocked = false;
-        if self.pending_plan == Some(PlanReason::StateChanged) {
+        if self.schedule.requested() == Some(PlanReason::StateChanged) {
             return; // The input changed during planning: `drive` replans.
         }
         self.set_recheck(now, &graph);
         let untracked = request.untracked.drain(..);
-        let untracked = untracked.filter(|it| !foreign_operations::loses_connection(it, &graph));
+        let untracked = untracked.filter(|it| !untracked::loses_connection(it, &graph));
         request.outstanding.extend(untracked);
         if request.outstanding.is_empty()
-            && (graph.is_empty() || self.only_repeats_unrecorded(graph.actions()))
+            && (graph.is_empty() || self.only_repeats_unrecorded(request.reason, graph.actions()))
         {
             self.repeats.reset();
             self.probed_again.clear();
@@ -158,31 +99,46 @@ impl CoordinatorMachine {
             let transition = self.next_transition;
             return effects.push(Effect::Settled { transition });
         }
+        self.start_transition(now, plan, &request, graph, effects);
+    }
+
+    /// Starts the part of a graph that conflicts with no outstanding action, unless that part only
+    /// repeats earlier work.
+    fn start_transition(
+        &mut self,
+        now: Mono,
+        plan: u64,
+        request: &PlanRequest,
+        graph: Graph,
+        effects: &mut Vec<Effect>,
+    ) {
         let configuration = request.cib.configuration();
         let relations = Relations::read(request.earlier.iter().chain(configuration));
-        let deferred = self.find_deferred(&request, &graph, &relations);
+        let deferred = self.find_deferred(request, &graph, &relations);
         self.waves.update(plan, &graph, &request.outstanding);
         effects.extend(describe_waits(&graph, &deferred, &request.outstanding).map(Effect::Say));
         let admitted = || graph.actions().filter(|it| !deferred.contains_key(&it.id));
         let is_beside_others = !request.outstanding.is_empty();
         if is_beside_others
-            && (!admitted().any(walk::has_effect) || self.only_repeats_unrecorded(admitted()))
+            && (!admitted().any(walk::has_effect)
+                || self.only_repeats_unrecorded(request.reason, admitted()))
         {
             // Its input has been saved under that number.
             self.next_transition += i64::from(!graph.is_empty());
             return self.repeats.record_outcome(false);
         }
         if self.only_repeats_shutdowns(
+            request.reason,
             admitted().filter(|it| walk::has_effect(it) || !is_beside_others),
         ) {
-            return self.recheck_by(now.plus(SHUTDOWN_RETRY_MS));
+            return self.schedule.recheck_by(now.plus(SHUTDOWN_RETRY_MS));
         }
         let summary = describe_actions(admitted());
-        if let Some(wait_ms) = self.repeats.record_plan(&graph, self.last_plan_reason) {
+        if let Some(wait_ms) = self.repeats.record_plan(&graph, request.reason) {
             let wait_s = wait_ms / 1000;
             let text = format!("transition made no progress; retrying in {wait_s} s: {summary}");
             effects.push(Effect::Say(text));
-            return self.recheck_by(now.plus(wait_ms));
+            return self.schedule.recheck_by(now.plus(wait_ms));
         }
         self.next_transition += 1;
         let number = self.next_transition;
@@ -193,6 +149,20 @@ impl CoordinatorMachine {
         let transition =
             Transition::new(now, execution, configuration.cloned(), relations, delayed);
         self.transitions.insert(number, transition);
+    }
+
+    fn set_recheck(&mut self, now: Mono, graph: &Graph) {
+        let interval = (self.options().value("cluster-recheck-interval"))
+            .map_or(900_000, |v| crate::terms::span::ms_or_zero(Some(v)));
+        let by_graph = graph.recheck_by.map(|at| {
+            u64::try_from(at.saturating_sub(self.now_s).saturating_add(1)).unwrap_or(1) * 1000
+        });
+        let wait = [Some(interval).filter(|i| *i > 0), by_graph]
+            .into_iter()
+            .flatten()
+            .min();
+        self.schedule
+            .set_recheck(wait.map(|ms| now.plus(ms.max(1000))));
     }
 
     /// Returns the starts that `restart-backoff` delays, and until when.
@@ -232,7 +202,7 @@ impl CoordinatorMachine {
         conflicts.await_all(outstanding, &request.earlier);
         let is_serial = !self.options().boolean("concurrent-fencing");
         let fencing = (outstanding.iter()).position(|it| is_serial && it.kills_node());
-        let own_name = self.name_of(self.settings.me);
+        let own_name = self.membership.name_of(self.settings.me);
         let changing = self.waves.resources();
         let changing: BTreeSet<_> = changing.map(|it| relations.component(it)).collect();
         for action in graph.actions().filter(|it| it.kind != ActionKind::Pseudo) {
@@ -244,7 +214,7 @@ impl CoordinatorMachine {
                 Task::Resource(Verb::Stop | Verb::Demote | Verb::MigrateTo) => {
                     let component =
                         conflicts::subject(action).and_then(|it| relations.component(it));
-                    let is_follow_up = self.last_plan_reason == PlanReason::FollowUp;
+                    let is_follow_up = request.reason == PlanReason::FollowUp;
                     (is_follow_up && !changing.contains(&component)).then_some(0)
                 }
                 _ => None,

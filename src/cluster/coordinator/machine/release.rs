@@ -7,12 +7,19 @@
 //! as online. To make the engine move these addresses, the coordinator removes their operation
 //! history on the node. It also bans them from the node until the node responds again or is lost.
 
-use super::*;
-use crate::cib::status::node_state::{NodeIdentity, NodeState};
+use std::collections::BTreeSet;
+
+use super::writes::WritePurpose;
+use super::{CoordinatorMachine, degraded, dispatch, unprobed};
+use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record;
+use crate::cib::{Cib, Command};
+use crate::coordinator::join::{self, LossProof};
 use crate::coordinator::minority;
 use crate::coordinator::ownership::{self, OwnershipEntry};
-use crate::coordinator::types::TimeWithoutLease;
+use crate::coordinator::relations::Relations;
+use crate::coordinator::types::{Effect, TimeWithoutLease};
+use crate::terms::{NodeId, NodeName};
 use crate::xml::Element;
 
 impl TimeWithoutLease {
@@ -40,26 +47,22 @@ impl CoordinatorMachine {
         lapse: TimeWithoutLease,
         effects: &mut Vec<Effect>,
     ) {
-        let is_unresponsive = self
-            .peers
-            .get(&id)
-            .is_some_and(|peer| !matches!(peer, PeerLiveness::Alive { .. }));
         let is_bound = join::state_of(&self.cib, id).is_some_and(join::is_bound_by_lease)
             && self
                 .expiry_policy_of(id)
                 .is_some_and(|policy| policy.lets_go);
-        let in_progress = self
-            .writes
-            .values()
-            .any(|it| *it == WritePurpose::Release(id));
-        if !matches!(self.authority, CommandAuthority::Leader(_))
-            || !is_unresponsive
+        if !self.is_leader()
+            || !self.membership.is_unresponsive(id)
             || !is_bound
-            || in_progress
+            || self.writes.contains(&WritePurpose::Release(id))
         {
             return;
         }
-        let (cib, node_id, name) = (self.cib.clone(), id.to_string(), self.name_of(id));
+        let (cib, node_id, name) = (
+            self.cib.clone(),
+            id.to_string(),
+            self.membership.name_of(id),
+        );
         let owners = || ownership::owners_on(&cib, &node_id);
         let mut due: Vec<OwnershipEntry<'_>> = owners()
             .filter(|it| lapse.exceeds_stop_budget(*it))
@@ -96,7 +99,7 @@ impl CoordinatorMachine {
                     &identity,
                     &owner.resource().into(),
                 ));
-                self.evicted.insert((id, owner.resource().to_owned()));
+                self.membership.release_address(id, owner.resource());
             }
         }
         let resources: Vec<&str> = due.iter().map(|owner| owner.resource()).collect();
@@ -116,12 +119,12 @@ impl CoordinatorMachine {
     /// Whether the node has outstanding commands for these addresses or their relatives, which it
     /// may still execute while its run lease is valid.
     fn has_outstanding_commands(&self, id: NodeId, addresses: &[OwnershipEntry<'_>]) -> bool {
-        let (name, node_id) = (self.name_of(id), id.to_string());
+        let name = self.membership.name_of(id);
         let sent = (self.in_flight()).filter(|(_, it)| dispatch::executor_node(it) == Some(&name));
         let sent = sent.filter_map(|(_, it)| Some(it.rsc.as_ref()?.id.base()));
-        let abandoned = (self.abandoned.iter()).filter(|((node, _), _)| *node == node_id);
+        let abandoned = self.operations.outstanding_on(id).into_iter();
         let mut resources = sent
-            .chain(abandoned.map(|(_, (op, _))| op.rsc.base()))
+            .chain(abandoned.map(|(op, _)| op.rsc.base()))
             .peekable();
         resources.peek().is_some() && {
             let relations = Relations::read(self.cib.configuration());
@@ -133,26 +136,22 @@ impl CoordinatorMachine {
         }
     }
 
-    pub(super) fn is_recorded_online(&self, id: NodeId) -> bool {
-        join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())
-    }
-
     /// Returns the policy engine's input: the CIB, with each released IP address banned from the
     /// suspected node that held it. Once that node is lost, the address is shown as stopped there,
     /// because the start of a resource whose state is unknown waits for the fencing.
     pub(super) fn planning_input(&self) -> Cib {
-        if matches!(self.authority, CommandAuthority::Alone(_)) {
+        if self.is_alone() {
             return minority::isolated_planning_input(&self.cib, &self.options(), self.settings.me);
         }
         let mut root = unprobed::without_rebalancing(self.cib.clone()).into_root();
-        for (id, resource) in &self.evicted {
-            if self.is_recorded_online(*id) {
+        for (id, resource) in self.membership.released_addresses() {
+            if self.is_recorded_online(id) {
                 let constraints = root
                     .child_or_new("configuration")
                     .child_or_new("constraints");
-                constraints.push(ban(resource, &self.name_of(*id)));
+                constraints.push(ban(resource, &self.membership.name_of(id)));
             } else if let Some(primitive) = self.cib.root().find_id(resource) {
-                add_stopped_history(&mut root, *id, primitive);
+                add_stopped_history(&mut root, id, primitive);
             }
         }
         degraded::with_bans(Cib::new(root))

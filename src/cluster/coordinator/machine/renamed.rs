@@ -2,9 +2,12 @@
 //! is unresponsive. That node still runs the service under the old id, and cannot be probed for
 //! the new one.
 
-use super::*;
+use crate::cib::Cib;
 use crate::coordinator::ownership::{self, LeaseExpiryAction, OwnershipEntry};
+use crate::coordinator::{cib_diff, join};
+use crate::graph::Action;
 use crate::op_digest;
+use crate::terms::NodeId;
 use crate::xml::Element;
 
 /// Returns the entries of an unresponsive node that the resource of this start may have replaced:

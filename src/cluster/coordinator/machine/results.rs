@@ -1,9 +1,19 @@
 //! CIB change handling. Results confirm or fail the actions of running transitions; any other
 //! relevant change aborts them. // rules/cluster §10
 
-use super::*;
+use super::schedule::PlanReason;
+use super::transition::Transition;
+use super::writes::WritePurpose;
+use super::{CoordinatorMachine, backoff, failure};
+use crate::cib::Cib;
+use crate::clock::Mono;
+use crate::coordinator::abort::{Abort, Completion};
+use crate::coordinator::cib_diff::{self, CibChange, OpHistoryEntry};
+use crate::coordinator::ownership;
+use crate::coordinator::types::{CommandAuthority, Effect};
+use crate::graph::{Action, ActionKind, Task};
 use crate::seeded::{Bug, seeded};
-use crate::terms::ExecStatus;
+use crate::terms::{ExecStatus, NodeName, TransitionKey, Verb};
 
 impl CoordinatorMachine {
     pub(super) fn on_cib(
@@ -21,7 +31,7 @@ impl CoordinatorMachine {
         if !matches!(nodes, (Some(old), Some(new)) if old.ptr_eq(new)) {
             self.ensure_live_nodes(effects);
         }
-        if self.is_blocked && !crate::coordinator::ownership::is_unchanged(before, &self.cib) {
+        if self.is_blocked && !ownership::is_unchanged(before, &self.cib) {
             self.abort(Abort::restart("Ownership change"), "", effects);
         }
         for change in cib_diff::compare(before, &self.cib.clone()) {
@@ -36,23 +46,23 @@ impl CoordinatorMachine {
             CibChange::Configuration => self.abort(restart("Configuration change"), "", effects),
             CibChange::Tickets => self.abort(restart("Ticket attribute change"), "", effects),
             CibChange::Reachability { node } => {
-                let name = self.name_of_uuid(&node);
+                let name = self.membership.name_of_uuid(&node);
                 self.abort(restart("Node reachability change"), &name, effects);
             }
             CibChange::Transient { node } => {
-                let name = self.name_of_uuid(&node);
+                let name = self.membership.name_of_uuid(&node);
                 self.abort(restart("Transient attribute change"), &name, effects);
             }
             CibChange::TransientGone { node } => {
                 if !self.note_removal(&node) {
-                    let name = self.name_of_uuid(&node);
+                    let name = self.membership.name_of_uuid(&node);
                     self.abort(restart("Transient attribute change"), &name, effects);
                 }
             }
             CibChange::HistoryGone { node } => {
                 self.rescan_foreign_operations();
                 if !self.note_removal(&node) && !self.has_started_cleanup(&node) {
-                    let name = self.name_of_uuid(&node);
+                    let name = self.membership.name_of_uuid(&node);
                     self.abort(restart("Resource state removal"), &name, effects);
                 }
             }
@@ -120,13 +130,13 @@ impl CoordinatorMachine {
         // Any other removal, including a cleanup, aborts the transition, unless an action of this
         // graph has caused it and the graph remains valid.
         if !self.note_removal(node) && !self.clears_probe_record(node, entry) {
-            let name = self.name_of_uuid(node);
+            let name = self.membership.name_of_uuid(node);
             self.abort(Abort::restart("Resource operation removal"), &name, effects);
         }
     }
 
     fn on_op(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
-        self.forget_interrupted_command(&entry.key);
+        self.operations.mark_recorded(&entry.key);
         let is_new_foreign =
             entry.op.interval_ms == 0 && self.update_foreign_operation(node, entry.op.rsc.as_str());
         if entry.is_pending() {
@@ -135,9 +145,9 @@ impl CoordinatorMachine {
             }
             return;
         }
-        self.resolve_abandoned(&entry.key);
-        let name = self.name_of_uuid(node);
-        self.end_late_fencing(&name);
+        self.operations.resolve(&entry.key);
+        let name = self.membership.name_of_uuid(node);
+        self.membership.end_late_fencing(&name);
         // The policy engine does not see a notification's result, so it would repeat the same plan.
         let failed = entry.failed() && entry.op.task != Verb::Notify && !seeded(Bug::FailedIsDone);
         let operation = format!("{} on {name}", entry.op);
@@ -183,8 +193,7 @@ impl CoordinatorMachine {
         reason: &str,
         effects: &mut Vec<Effect>,
     ) {
-        self.resolve_abandoned(key);
-        self.forget_interrupted_command(key);
+        self.operations.resolve(key);
         let Some((at, _)) = self.find_in_flight(key) else {
             return;
         };
@@ -208,10 +217,10 @@ impl CoordinatorMachine {
             (self.in_flight()).filter(|(at, _)| self.execution(*at).is_overdue(at.id, now));
         for (at, action) in overdue.map(|(at, it)| (at, it.clone())).collect::<Vec<_>>() {
             self.fail(at);
-            let key = transition_key(&self.uuid, at.transition, &action);
+            let key = self.transition_key(at, &action);
             self.abort(Abort::restart("Action lost"), &action.key, effects);
             if action.kind == ActionKind::Resource
-                && matches!(self.authority, CommandAuthority::Leader(_))
+                && self.is_leader()
                 && let Some(command) = failure::timeout_record(&self.cib, &action, &key, self.now_s)
             {
                 self.write(WritePurpose::Other, command, effects);
@@ -244,27 +253,6 @@ impl CoordinatorMachine {
             .filter(|r| r.id() == Some(op.rsc.as_str()))
             .flat_map(|r| r.children())
             .any(|op| op.id() == Some(entry.as_str()))
-    }
-
-    pub(super) fn name_of_uuid(&self, uuid: &str) -> String {
-        self.members
-            .iter()
-            .find(|(id, _)| id.to_string() == uuid)
-            .map_or_else(|| uuid.to_owned(), |(_, name)| name.to_string())
-    }
-
-    pub(super) fn set_recheck(&mut self, now: Mono, graph: &Graph) {
-        let interval = self
-            .cluster_option(&["cluster-recheck-interval"])
-            .map_or(900_000, |v| crate::terms::span::ms_or_zero(Some(&v)));
-        let by_graph = graph.recheck_by.map(|at| {
-            u64::try_from(at.saturating_sub(self.now_s).saturating_add(1)).unwrap_or(1) * 1000
-        });
-        let wait = [Some(interval).filter(|i| *i > 0), by_graph]
-            .into_iter()
-            .flatten()
-            .min();
-        self.recheck_at = wait.map(|ms| now.plus(ms.max(1000)));
     }
 }
 

@@ -3,8 +3,16 @@
 //! The policy engine takes a resource without history for stopped, as after a daemon restart, and
 //! does not order the shutdown after its probe. The node would leave with the resource running.
 
-use super::*;
+use std::collections::BTreeSet;
+
+use super::CoordinatorMachine;
+use super::writes::{ActionRef, WritePurpose};
+use crate::cib::Command;
+use crate::coordinator::types::{Effect, NodeLevelAction};
+use crate::coordinator::walk::{GraphExecution, is_probe};
+use crate::graph::{Action, Task};
 use crate::lifecycle::{Transition as Lifecycle, joined_incarnation};
+use crate::terms::NodeName;
 
 impl CoordinatorMachine {
     pub(super) fn approve_shutdown(
@@ -13,7 +21,7 @@ impl CoordinatorMachine {
         name: &NodeName,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(id) = self.id_of(name) else {
+        let Some(id) = self.membership.id_of(name) else {
             return self.confirm(at);
         };
         let state = crate::xml::Element::new("node_state")
@@ -37,9 +45,12 @@ impl CoordinatorMachine {
             .get(&at.transition)
             .and_then(|it| it.execution.action(at.id));
         if let Some(action) = action.filter(|it| it.task == Task::Shutdown)
-            && let Some(id) = action.node.as_ref().and_then(|it| self.id_of(&it.name))
+            && let Some(id) = action
+                .node
+                .as_ref()
+                .and_then(|it| self.membership.id_of(&it.name))
         {
-            let key = transition_key(&self.uuid, at.transition, action);
+            let key = self.transition_key(at, action);
             // The coordinator's own node shuts down last. // rules/cluster §12.3
             match id == self.settings.me {
                 true => self.transition_mut(at).deferred_shutdown = Some(key),

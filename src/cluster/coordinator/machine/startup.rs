@@ -1,13 +1,14 @@
 //! Join handling that depends on how a node's new incarnation started: after a reload, a reboot, or
 //! fabric fencing.
 
-use super::*;
-use crate::cib::status::node_state::NodeState;
-use crate::coordinator::ownership;
+use super::CoordinatorMachine;
+use crate::cib::Command;
+use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE, NodeState};
 use crate::coordinator::types::Startup;
+use crate::coordinator::{join, ownership};
+use crate::seeded::{Bug, seeded};
+use crate::terms::NodeId;
 use crate::xml::Element;
-
-pub use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 
 /// Whether incarnation `later` is `earlier`, or follows it in the same process. A process picks its
 /// first number at random and then increments it.
@@ -34,19 +35,15 @@ impl Startup {
 }
 
 impl CoordinatorMachine {
-    pub(super) fn startup_of(&self, id: NodeId) -> Startup {
-        self.startups.get(&id).copied().unwrap_or_default()
-    }
-
     /// Whether a node's transient attributes carry over to its new incarnation. They carry over
     /// when the daemon is reloaded, or has not restarted at all.
     pub(super) fn keeps_attributes(&self, id: NodeId) -> bool {
         join::state_of(&self.cib, id).is_some_and(|state| {
             let recorded = state.get("incarnation").and_then(|it| it.parse().ok());
-            let incarnations = recorded.zip(self.incarnations.get(&id));
-            let mut startup = self.startup_of(id);
+            let incarnations = recorded.zip(self.membership.incarnation(id));
+            let mut startup = self.membership.startup(id);
             // A daemon that has never held a lease does not know whether its join was recorded.
-            startup.resumed |= incarnations.is_some_and(|(old, new)| is_same_process(old, *new));
+            startup.resumed |= incarnations.is_some_and(|(old, new)| is_same_process(old, new));
             NodeState::read(state).is_active() && startup.has_stayed_up(state)
         })
     }
@@ -56,14 +53,14 @@ impl CoordinatorMachine {
     pub(super) fn awaits_reboot(&self, id: NodeId) -> bool {
         let fenced =
             join::state_of(&self.cib, id).and_then(|state| state.get(FENCED_BOOT_ID_ATTRIBUTE));
-        fenced.and_then(|boot| boot.parse().ok()) == Some(self.startup_of(id).boot)
+        fenced.and_then(|boot| boot.parse().ok()) == Some(self.membership.startup(id).boot)
     }
 
     /// Returns the additional writes for a joining node. The writes record the node's boot id,
     /// release its ownership entries if it has rebooted, and remove tickets if the whole cluster
     /// has restarted.
     pub(super) fn join_commands(&self, id: NodeId) -> Vec<Command> {
-        let startup = self.startup_of(id);
+        let startup = self.membership.startup(id);
         let mut commands = Vec::new();
         let (state, node_id) = (join::state_of(&self.cib, id), id.to_string());
         if state.is_some_and(|state| startup.has_rebooted(state)) {
@@ -98,8 +95,7 @@ impl CoordinatorMachine {
     /// Returns the write that records the boot id of a node that joined at a lower cluster level,
     /// or under a leader of an older release.
     pub(super) fn missing_boot_id_command(&self, id: NodeId) -> Option<Command> {
-        let is_current = !self.announced.contains(&id) && !seeded(Bug::BootUnrecorded);
-        let boot = Some(self.startup_of(id).boot).filter(|boot| *boot != 0 && is_current)?;
+        let boot = (self.membership.current_boot(id)).filter(|_| !seeded(Bug::BootUnrecorded))?;
         let recorded = join::state_of(&self.cib, id)?.get(BOOT_ID_ATTRIBUTE);
         let state = Element::new("node_state").with("id", id.to_string());
         (recorded != Some(&boot.to_string()))

@@ -1,12 +1,22 @@
 //! Coordinator tests against a single CIB. Writes are applied immediately, and the test supplies
 //! the graphs.
 
+use std::sync::Arc;
+
+use super::backoff::SHUTDOWN_RETRY_MS;
 use super::*;
 use crate::cib::apply;
+use crate::cib::status::node_state::FENCED_BOOT_ID_ATTRIBUTE;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record::{self, FailCountOffsets};
-use crate::graph::{NodeRef, RscRef, Synapse};
-use crate::terms::{AgentName, Disks, ExecStatus, OcfExit, OpKey};
+use crate::coordinator::join;
+use crate::coordinator::types::{
+    ActionCommand, FencingFailureReason, NodeLevelAction, PeerLiveness,
+};
+use crate::graph::{Action, ActionId, ActionKind, Graph, NodeRef, RscRef, Synapse, Task};
+use crate::terms::{
+    AgentName, Disks, ExecStatus, LeaseExpiryPolicy, NodeName, OcfExit, OpKey, TransitionKey, Verb,
+};
 use crate::xml::Element;
 
 mod authority;
@@ -844,7 +854,7 @@ fn leader_repeats_its_own_approval_at_once() {
     for approvals in 1..=2 {
         w.plan(vec![synapse(1, ActionKind::Cluster, "do_shutdown", 1, &[])]);
         assert_eq!(w.node_requests.len(), approvals);
-        w.machine.request_plan(PlanReason::Complete);
+        w.machine.schedule.request(PlanReason::Complete);
         w.step(Event::Tick);
     }
 }

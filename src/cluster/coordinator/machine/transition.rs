@@ -1,20 +1,27 @@
 //! Running transitions. An aborted one stays until its actions in flight, and their
 //! post-notifications, have ended. // rules/cluster §9.4, §10.1
 
-use super::*;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::fencing::FencingTarget;
+use super::ownership_check::OwnershipCheck;
+use super::schedule::PlanReason;
+use super::writes::ActionRef;
+use super::{CoordinatorMachine, dispatch, moves, shutdown, unprobed};
+use crate::clock::Mono;
+use crate::coordinator::abort::{Abort, Completion};
 use crate::coordinator::limits::{ConcurrencyLimits, NodeLimit};
+use crate::coordinator::relations::Relations;
+use crate::coordinator::types::{Effect, NodeLevelAction};
+use crate::coordinator::walk::{GraphExecution, is_stop_or_demote};
+use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
+use crate::seeded::{Bug, seeded};
+use crate::terms::TransitionKey;
 use crate::xml::Element;
 
 /// Time without a result after which the policy engine runs beside slow actions. Some changes take
 /// two plans, and the second must not wait for the whole first transition.
 const FOLLOW_UP_MS: u64 = 1_000;
-
-/// An action of a running transition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ActionRef {
-    pub(super) transition: i64,
-    pub(super) id: ActionId,
-}
 
 #[derive(Debug)]
 pub(super) struct Transition {
@@ -114,6 +121,16 @@ impl CoordinatorMachine {
         })
     }
 
+    /// Returns the key that identifies an action in commands and results.
+    pub(super) fn transition_key(&self, at: ActionRef, action: &Action) -> TransitionKey {
+        TransitionKey {
+            action: i64::from(at.id.0),
+            transition: at.transition,
+            target_rc: action.target_rc(),
+            uuid: self.uuid.clone(),
+        }
+    }
+
     /// Returns the action with this key, if its transition is running.
     pub(super) fn find_action(&self, key: &TransitionKey) -> Option<(ActionRef, &Action)> {
         let t = (self.transitions.get(&key.transition)).filter(|_| key.uuid == self.uuid)?;
@@ -157,7 +174,7 @@ impl CoordinatorMachine {
             self.abort_transition(number, abort.clone(), detail, effects);
             self.repeats.record_outcome(false);
         }
-        self.request_plan(PlanReason::StateChanged);
+        self.schedule.request(PlanReason::StateChanged);
     }
 
     /// Aborts one transition, without requesting a plan.
@@ -182,8 +199,7 @@ impl CoordinatorMachine {
 
     /// Notes a change that has not aborted the running transitions.
     pub(super) fn postpone_follow_up(&mut self, now: Mono) {
-        let is_leader = matches!(self.authority, CommandAuthority::Leader(_));
-        self.follow_up_at = is_leader.then(|| now.plus(FOLLOW_UP_MS));
+        self.follow_up_at = self.is_leader().then(|| now.plus(FOLLOW_UP_MS));
     }
 
     /// Starts all ready actions, and ends the transitions that have none left.
@@ -202,7 +218,7 @@ impl CoordinatorMachine {
             if is_over {
                 self.finish(number, now, effects);
             } else if follows_up && !is_aborted {
-                self.request_plan(PlanReason::FollowUp);
+                self.schedule.request(PlanReason::FollowUp);
             }
         }
         if self.transitions.is_empty() {
@@ -214,7 +230,7 @@ impl CoordinatorMachine {
         ConcurrencyLimits {
             // The stop budgets of a node without quorum assume that independent resources stop in
             // parallel.
-            exempts_stops: matches!(self.authority, CommandAuthority::Alone(_)),
+            exempts_stops: self.is_alone(),
             batch: usize::try_from(graph.batch_limit).unwrap_or(0),
             per_node: match usize::try_from(self.options().integer("node-action-limit")) {
                 Ok(0) | Err(_) => NodeLimit::Default(self.settings.actions_per_node.max(1)),
@@ -253,7 +269,7 @@ impl CoordinatorMachine {
             let min_priority = t.min_priority();
             let check = OwnershipCheck {
                 cib: ownership_cib.as_ref(),
-                peers: &self.peers,
+                membership: &self.membership,
             };
             // Stops come first among the ready actions. Without quorum they must beat the guard.
             let has_stop = (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote);
@@ -314,7 +330,7 @@ impl CoordinatorMachine {
             ));
         } else if completion == Completion::Done && t.execution.needs_another_plan() {
             // Replan until the graph is empty, which confirms that the desired state was reached.
-            self.request_plan(PlanReason::Complete);
+            self.schedule.request(PlanReason::Complete);
         }
     }
 }

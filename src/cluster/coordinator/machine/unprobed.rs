@@ -4,9 +4,16 @@
 //! to move other resources for balance, and to let their node shut down. None of that may happen
 //! before their probes, whose results abort the transition.
 
-use super::*;
+use std::collections::BTreeSet;
+
+use super::ownership_check::is_pre_notification;
+use crate::cib::Cib;
 use crate::cib::status::node_state::NodeState;
-use crate::coordinator::{conflicts, ownership};
+use crate::coordinator::relations::Relations;
+use crate::coordinator::walk::{GraphExecution, is_probe, is_stop_or_demote};
+use crate::coordinator::{cib_diff, conflicts, join, ownership};
+use crate::graph::{Action, Task};
+use crate::terms::Verb;
 use crate::xml::Element;
 
 /// The components of the resources that are being probed on a node that owns them. `None` stands

@@ -1,8 +1,10 @@
 //! Tells new work from the backlog that each plan repeats.
 
-use super::*;
+use std::collections::BTreeMap;
+
 use crate::coordinator::conflicts::subject;
 use crate::coordinator::limits::Wave;
+use crate::graph::{Action, ActionKind, Graph, Task};
 
 /// The resources that have work left, with its wave and its tasks.
 #[derive(Debug, Default)]

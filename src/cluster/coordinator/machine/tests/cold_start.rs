@@ -1,6 +1,7 @@
 //! Tests for members that are missing when the cluster starts.
 
 use super::*;
+use crate::coordinator::Startup;
 
 /// Makes h1 the leader in a new term, with h1 and h2 in new incarnations, and h3 never heard.
 fn lead_without_h3(w: &mut World, term: u64, startup: Startup) {

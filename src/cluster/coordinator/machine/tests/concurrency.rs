@@ -117,7 +117,7 @@ impl Cluster {
                     .iter()
                     .any(|slow| it.action.describe().contains(slow))
             };
-            if self.w.machine.planning.is_some() {
+            if self.w.machine.schedule.is_running() {
                 let input = self.w.machine.planning_input();
                 self.w.plan(
                     policy::schedule(input.root(), &policy::Input::at(1_700_000_000))

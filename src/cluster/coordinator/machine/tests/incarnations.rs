@@ -184,7 +184,7 @@ fn newly_added_node_is_not_fenced() {
     );
     new_leader(&mut w);
     assert!(!is_unclean(&w, "h4"), "h4 stays clean under a new leader");
-    let leader = w.machine.latest_incarnation_of(&"h1".into());
+    let leader = w.machine.membership.incarnation(NodeId(1));
     assert_eq!((leader, is_unclean(&w, "h1")), (Some(10), false));
 }
 

@@ -509,7 +509,7 @@ fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
             }
         }
         assert_eq!(w.machine.status().plan_failure.as_deref(), Some("injected"));
-        w.now = w.now.plus(planning::PLAN_RETRY_MS);
+        w.now = w.now.plus(schedule::PLAN_RETRY_MS);
         w.step(Event::Tick);
     }
     assert!(handed_over);
