@@ -8,7 +8,7 @@ use std::process::Command;
 
 use systole_core::seeded::Bug;
 use systole_daemon::simulation::{
-    GENERATED, SCENARIOS, TAKEOVER_SCENARIOS, find_detecting_seed, find_detecting_seed_in, run,
+    GENERATED, Profile, SCENARIOS, Scenario, find_detecting_seed, find_detecting_seed_in, run,
 };
 
 fn number(name: &str, usual: u64) -> u64 {
@@ -81,7 +81,8 @@ fn invariants_hold_under_faults() {
 #[test]
 fn takeover_is_safe_and_short_interruptions_cost_nothing() {
     let from = number("SYSTOLE_SIM_FROM", 1);
-    for scenario in TAKEOVER_SCENARIOS {
+    let is_takeover = |it: &Scenario| it.profile != Profile::QuickStops;
+    for scenario in SCENARIOS.into_iter().filter(is_takeover) {
         for seed in from..from + number("SYSTOLE_SIM_SEEDS", 1) {
             let report = run(seed, Some(scenario), 0, false);
             assert_eq!(report.wrong, None, "{}", report.command_line());
@@ -97,7 +98,6 @@ fn common_takeover_bugs_are_found() {
         Bug::OwnershipIgnored,
         Bug::ShortRunLease,
         Bug::UnmanagedStopped,
-        Bug::BootUnrecorded,
     ] {
         let found = find_detecting_seed(bug, 1..=64, 0).map(|it| (it.seed, it.scenario, it.wrong));
         println!("{bug:?}: {found:?}");

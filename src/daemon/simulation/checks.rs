@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 pub(super) use self::state::Checks;
 use super::node::{LEASE_TIMING, node_index};
-use super::scenario::Takeover;
+use super::scenario::Profile;
 use super::workload::{Fencing, ServiceKind};
 use super::world::World;
 use crate::cib::Cib;
@@ -228,10 +228,9 @@ impl World {
         for n in 0..self.nodes.len() {
             self.update_majority_contact(n);
             // The fixed limits allow the group's two members to stop one after the other.
-            let stop_ms = match (self.scenario.takeover, self.scenario.fencing) {
-                (Takeover::Off, _) => LEASE_TIMING.stop_deadline_ms,
-                (Takeover::Faults | Takeover::Interruptions, false) => 4_200,
-                (Takeover::Mixed, false) => 8_200,
+            let stop_ms = match (self.scenario.profile, self.scenario.fencing) {
+                (Profile::QuickStops | Profile::SlowStops | Profile::Interruptions, false) => 4_200,
+                (Profile::Mixed, false) => 8_200,
                 _ => self.workload.total_stop_ms(),
             };
             let node = &self.nodes[n];

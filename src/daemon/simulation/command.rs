@@ -19,12 +19,11 @@ pub struct SimArgs {
     /// First seed
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Scenario: generated (the seed selects nodes, fencing and configuration), or a fixed one. At
-    /// the highest level: takeover, takeover-fencing, takeover-five, takeover-witness,
-    /// takeover-mixed, takeover-raised, interruptions or interruptions-fencing. At level 2: three,
-    /// three-fencing, three-stateful, three-freeze, five, five-fencing, two-witness,
-    /// two-witness-fencing, two-node or hundred; append `-raised` to three, three-fencing, five or
-    /// two-node to start at level 1. By default each seed picks one (except hundred)
+    /// Scenario: generated (the seed selects nodes, fencing and configuration), or a fixed one:
+    /// three, three-fencing, three-stateful, three-freeze, five, five-fencing, two-witness,
+    /// two-witness-fencing, two-node, takeover, takeover-fencing, takeover-five, takeover-witness,
+    /// takeover-mixed, interruptions, interruptions-fencing or hundred. By default each seed picks
+    /// one (except hundred)
     #[arg(long)]
     scenario: Option<String>,
     /// Inject bursts of faults for this many simulated minutes, at least one burst [default: 30;
@@ -60,7 +59,6 @@ pub fn lab(sim: &SimArgs) -> ExitCode {
             None => {
                 let names: Vec<_> = super::SCENARIOS
                     .iter()
-                    .chain(&super::TAKEOVER_SCENARIOS)
                     .chain([&super::GENERATED])
                     .map(|s| s.name)
                     .collect();

@@ -6,7 +6,6 @@ use super::world::World;
 use crate::coordinator::{self, CommandAuthority};
 use crate::graph::Action;
 use crate::policy;
-use crate::raft::Level;
 use crate::raft::two_node::Phase;
 
 impl World {
@@ -89,7 +88,7 @@ impl World {
                 it.get(coordinator::BOOT_ID_ATTRIBUTE) != Some(&node.boot.to_string())
             };
             let is_host = self.runs_resources(super::node::node_index(node.id));
-            is_host && node.view.state.level() >= Level::OWNERSHIP && state.is_some_and(is_outdated)
+            is_host && state.is_some_and(is_outdated)
         })?;
         Some(format!(
             "S20: the current boot ID of {} is not recorded",

@@ -24,7 +24,7 @@ impl World {
     pub(super) fn begin_settled_burst(&mut self) {
         self.checks.agents_failed = false;
         self.checks.burst = Burst {
-            began_settled: self.has_takeover(),
+            began_settled: true,
             ..Burst::default()
         };
     }

@@ -228,11 +228,9 @@ impl World {
             .step(mono, event, &mut effects);
         self.stop_cpu_timer(begun, |work| &mut work.presence_us);
         self.nodes[n].daemon.wakes.presence = self.nodes[n].daemon.presence.wake_at(mono);
-        if self.nodes[n].view.state.level() >= crate::raft::Level::OWNERSHIP {
-            let view = self.nodes[n].daemon.presence.snapshot(mono);
-            if view.held {
-                GuardMessage::for_renewal(&view).for_each(|it| self.tell_guard(n, it));
-            }
+        let view = self.nodes[n].daemon.presence.snapshot(mono);
+        if view.held {
+            GuardMessage::for_renewal(&view).for_each(|it| self.tell_guard(n, it));
         }
         for effect in effects {
             match effect {

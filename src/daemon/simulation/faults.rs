@@ -11,7 +11,7 @@ use super::fencing::FenceDeviceBehavior;
 use super::node::Standing;
 use super::random::Random;
 use super::requests;
-use super::scenario::Takeover;
+use super::scenario::Profile;
 use super::script::{Action, BurstScript, Step};
 use super::shutdown::DaemonExit;
 use super::workload::{Fencing, REMOTE_NODE};
@@ -27,12 +27,11 @@ const RECOVERY_LIMIT_MS: u64 = 30_000;
 
 impl World {
     /// In the fixed scenarios, the first burst hits a cluster that is still starting. In the others,
-    /// it waits until the cluster has settled at its last level.
+    /// it waits until the cluster has settled.
     pub(super) fn schedule_early_burst(&mut self) {
-        let is_early = match self.scenario.takeover {
-            Takeover::Off => self.scenario.more == 0,
-            Takeover::Faults | Takeover::Mixed => !self.scenario.raised,
-            Takeover::Interruptions | Takeover::Generated => false,
+        let is_early = match self.scenario.profile {
+            Profile::QuickStops | Profile::SlowStops | Profile::Mixed => self.scenario.more == 0,
+            Profile::Interruptions | Profile::Generated => false,
         };
         if is_early && let Some(burst) = self.next_burst(true) {
             self.schedule_burst(burst);

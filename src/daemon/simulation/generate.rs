@@ -10,7 +10,6 @@ use super::workload::{
     Containment, DATABASE, DATABASE_CLONE, Fencing, GROUP, REMOTE_NODE, Service, ServiceKind,
     Workload,
 };
-use crate::raft::Level;
 
 /// Upper bounds on stop times. Most services are quick, so that most runs are short.
 const STOP_TIMES_MS: [u64; 10] = [0, 0, 0, 500, 1_500, 3_000, 3_000, 6_000, 15_000, 60_000];
@@ -48,14 +47,9 @@ pub(super) fn generate(random: &mut Random, base: Scenario, seed: u64) -> (Scena
         fencing: fencing != Fencing::Off,
         stateful: random.one_in(2),
         freeze: no_quorum_policy == "freeze",
-        raised: random.one_in(8),
         ..base
     };
     let has_remote = !two_node && (fencing == Fencing::Off || fencing == power) && random.one_in(5);
-    let last_level = match random.one_in(5) {
-        true => Level::OWNERSHIP,
-        false => Level::MAX_SUPPORTED,
-    };
     // A generator of its own, so that the seed in a saved script selects the same cluster.
     let mut extras = Random::new(seed.rotate_left(32));
     let mut workload = Workload {
@@ -74,11 +68,6 @@ pub(super) fn generate(random: &mut Random, base: Scenario, seed: u64) -> (Scena
         agent_sets_scores: !has_remote,
         has_remote,
         has_spare: !two_node && !scenario.witness && random.one_in(2),
-        first_level: match scenario.raised {
-            true => Level(random.pick(&[1, 2])),
-            false => last_level,
-        },
-        last_level,
     };
     let singles = add_services(random, &scenario, &mut workload);
     add_constraints(random, &scenario, &singles, &mut workload);

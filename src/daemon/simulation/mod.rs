@@ -39,7 +39,7 @@ mod world;
 mod writes;
 
 pub use command::{SimArgs, lab};
-pub use scenario::{GENERATED, SCENARIOS, Scenario, TAKEOVER_SCENARIOS, Takeover};
+pub use scenario::{GENERATED, Profile, SCENARIOS, Scenario};
 pub use world::{Counters, LeaderCpuTime};
 
 use crate::seeded::{self, Bug};

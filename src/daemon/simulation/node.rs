@@ -314,12 +314,15 @@ impl World {
             resumed: self.connect_guard(n),
         };
         self.step_presence(n, presence::Event::Startup(startup));
-        if startup.resumed && self.nodes[n].view.state.level() < crate::raft::Level::OWNERSHIP {
-            let cib = self.nodes[n].cib().clone();
-            self.step_attributes(n, crate::attributes::Event::Restore(cib));
-        }
         // Every component knows the persisted term before it sends anything.
         self.announce_term(n);
+        self.step_presence(
+            n,
+            presence::Event::Level(crate::raft::Level::MAX_SUPPORTED.0),
+        );
+        self.nodes[n].daemon.machine.use_lifecycle();
+        crate::coordinator::use_lifecycle(&mut self.nodes[n].daemon.coordinator);
+        self.step_node(n, Event::OwnershipKept);
         self.members_changed(n);
         self.poll_watchdog(n);
         self.step_node(n, Event::Began);

@@ -17,7 +17,7 @@ use crate::cib::status::record;
 use crate::coordinator::ownership;
 use crate::lifecycle::VoteRemoval;
 use crate::node::reports::flatten_transactions;
-use crate::raft::{self, ClusterChange, Level, MemberRole, Outcome, TokenRecord};
+use crate::raft::{self, ClusterChange, MemberRole, Outcome, TokenRecord};
 use crate::service::{cleanup, live_status, removal};
 use crate::terms::{NodeId, Term};
 use crate::{coordinator, executor};
@@ -27,11 +27,6 @@ const CLEANUP_INTERVAL_MS: u64 = 10_000;
 
 impl World {
     pub(super) fn start_operator(&mut self) {
-        // At level 3 the faults wait for the upgrade. Below it, the upgrade happens among them.
-        self.operator.raises_at = match self.has_takeover() {
-            true => 3_000,
-            false => 4_000 + self.random_below(40_000),
-        };
         let hosts = self.scenario.nodes - u32::from(self.scenario.witness);
         self.operator.removable = (hosts > 2).then(|| self.random_below(hosts.into()) as usize);
         self.schedule_client_action(1_000);
@@ -41,8 +36,7 @@ impl World {
     pub(super) fn prepare_operator(&mut self) {
         self.operator.has_changed_voters = false;
         self.operator.fencing.clear();
-        let newest = &self.checks.log.newest;
-        self.operator.saved = (newest.level() >= Level::OWNERSHIP).then(|| newest.cib.clone());
+        self.operator.saved = Some(self.checks.log.newest.cib.clone());
     }
 
     /// Whether a node's daemon accepts a command that needs quorum.
@@ -66,8 +60,7 @@ impl World {
         // A node that has just started may not have seen the operator's changes yet, and a write
         // may take effect late. Every later action therefore repeats the check.
         let task = self.unfinished_operator_task(n);
-        let task = task.filter(|it| !is_busy || matches!(it, OperatorTask::RaiseLevel));
-        if let Some(task) = task.filter(|_| !self.has_pending_writes()) {
+        if let Some(task) = task.filter(|_| !is_busy && !self.has_pending_writes()) {
             self.perform_task(n, task);
         }
         // Without fencing, only a cleanup retries a failed stop.
@@ -81,18 +74,6 @@ impl World {
     /// Returns what the operator must still do, as seen from this node.
     pub(super) fn unfinished_operator_task(&self, n: usize) -> Option<OperatorTask> {
         let state = &self.nodes[n].view.state;
-        // A lost node with ownership entries keeps the cluster from rising above level 2.
-        let is_held_back = state.level() >= Level::PROTOBUF
-            && self.lost_node.is_some_and(|(m, _)| {
-                let id = self.nodes[m].id.to_string();
-                ownership::owners_on(&state.cib, &id).next().is_some()
-            });
-        if !is_held_back
-            && state.level() < self.workload.last_level
-            && self.now >= self.operator.raises_at
-        {
-            return Some(OperatorTask::RaiseLevel);
-        }
         if !requests::are_changes_reverted(&state.cib) {
             return Some(OperatorTask::RevertChanges);
         }
@@ -116,7 +97,7 @@ impl World {
             if state.members.get(&node.id)?.role != self.usual_role(m) {
                 return Some(OperatorTask::RestoreVote(m));
             }
-            let needs_marker = self.scenario.takeover.has_faults()
+            let needs_marker = self.scenario.profile.has_slow_stops()
                 && self.runs_resources(m)
                 && !self.is_permanently_lost(m);
             (needs_marker && !self.has_marker(&state.cib, m))
@@ -126,9 +107,6 @@ impl World {
 
     fn perform_task(&mut self, n: usize, task: OperatorTask) {
         match task {
-            OperatorTask::RaiseLevel => {
-                self.client_write(n, requests::set_level_limit(self.workload.last_level));
-            }
             OperatorTask::RevertChanges => self.client_write(n, requests::revert_changes()),
             OperatorTask::RestoreVote(m) => self.set_role(n, m, self.usual_role(m)),
             OperatorTask::PowerOffRemovedNode(m) => self.power_off(m, "removed"),
@@ -326,7 +304,7 @@ impl World {
             name,
             addresses: Vec::new(),
             key: String::new(),
-            speaks: Level::MAX_SUPPORTED,
+            speaks: raft::Level::MAX_SUPPORTED,
         };
         self.operator.has_changed_voters = true;
         self.checks.burst.has_moved_services = true;

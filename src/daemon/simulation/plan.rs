@@ -6,7 +6,7 @@ use super::guard::{MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
 use super::node::LEASE_TIMING;
 use super::operator::OperatorCommand;
 use super::random::Random;
-use super::scenario::{Scenario, Takeover};
+use super::scenario::{Profile, Scenario};
 use super::script::{Action, BurstScript, Step};
 use crate::presence::LONGEST_LEASE_MS;
 use crate::raft;
@@ -100,7 +100,7 @@ const VOTER_FAULTS: [Fault; 5] = [
 
 /// The first burst begins when the cluster has had time to form.
 const FAULTS_FROM_MS: u64 = 5_000;
-const FIRST_BURST_MS: u64 = 25_000;
+const FIRST_BURST_MS: u64 = 50_000;
 
 /// The source of a run's bursts.
 pub(super) struct Planner {
@@ -119,10 +119,7 @@ impl Planner {
     /// Draws a burst. An early one hits a cluster that is still starting.
     pub(super) fn burst(&mut self, is_early: bool, is_first: bool) -> BurstScript {
         let (delay_ms, duration_ms) = match is_early {
-            true => (
-                FAULTS_FROM_MS,
-                FIRST_BURST_MS * (1 + u64::from(self.has_takeover())),
-            ),
+            true => (FAULTS_FROM_MS, FIRST_BURST_MS),
             false => (
                 self.random.below(if is_first { 1_000 } else { 80_000 }),
                 20_000 + self.random.below(30_000),
@@ -148,10 +145,6 @@ impl Planner {
         (self.scenario.more > 0 || self.random.one_in(2)).then(|| self.seed())
     }
 
-    fn has_takeover(&self) -> bool {
-        self.scenario.takeover != Takeover::Off
-    }
-
     fn seed(&mut self) -> u64 {
         self.random.below(1 << 32)
     }
@@ -162,9 +155,9 @@ impl Planner {
 
     fn mix(&mut self) -> FaultMix {
         let scenario = self.scenario;
-        let is_generated = scenario.takeover == Takeover::Generated;
+        let is_generated = scenario.profile == Profile::Generated;
         match self.random.below(if is_generated { 12 } else { 6 }) {
-            _ if scenario.takeover == Takeover::Interruptions => FaultMix::Harmless,
+            _ if scenario.profile == Profile::Interruptions => FaultMix::Harmless,
             0 | 1 => FaultMix::Anything,
             2 => FaultMix::Elections,
             3 | 4 if scenario.fencing => FaultMix::Fencing,
@@ -179,27 +172,25 @@ impl Planner {
     /// Adds the faults that begin at `at_ms`, and returns the time until the next ones.
     fn add_faults(&mut self, mix: FaultMix, at_ms: u64, steps: &mut Vec<Step>) -> u64 {
         let (choices, gap_ms): (&[Fault], u64) = match mix {
-            FaultMix::Anything => (&GENERAL_FAULTS, 2_500),
-            FaultMix::Elections => (&ELECTION_FAULTS, 900),
-            FaultMix::Fencing => (&FENCING_FAULTS, 2_500),
-            FaultMix::Late => (&LATE_MESSAGE_FAULTS, 2_500),
-            FaultMix::Voters => (&VOTER_FAULTS, 1_500),
-            FaultMix::Timeouts => (&TIMEOUT_FAULTS, 2_500),
-            FaultMix::Outages => (&OUTAGE_FAULTS, 700),
-            FaultMix::Harmless => (&[Fault::CutSymmetric], 700),
+            FaultMix::Anything => (&GENERAL_FAULTS, 7_500),
+            FaultMix::Elections => (&ELECTION_FAULTS, 2_700),
+            FaultMix::Fencing => (&FENCING_FAULTS, 7_500),
+            FaultMix::Late => (&LATE_MESSAGE_FAULTS, 7_500),
+            FaultMix::Voters => (&VOTER_FAULTS, 4_500),
+            FaultMix::Timeouts => (&TIMEOUT_FAULTS, 7_500),
+            FaultMix::Outages => (&OUTAGE_FAULTS, 2_100),
+            FaultMix::Harmless => (&[Fault::CutSymmetric], 2_100),
         };
-        // Leases are longer from cluster level 3, and so are the faults.
-        let stretch = if self.has_takeover() { 3 } else { 1 };
         let (fault, node) = (self.random.pick(choices), self.node());
         let lease_ms = LEASE_TIMING.run_lease_ms(self.loss_timeout_ms);
         let duration_ms = match mix {
             FaultMix::Timeouts => self.duration_near_a_timeout(u64::MAX),
             FaultMix::Outages => lease_ms + 2_000 + self.random.below(15_000),
             FaultMix::Harmless => self.duration_near_a_timeout(self.tolerated_ms - 100),
-            _ => 200 + self.random.below(stretch * 6_000),
+            _ => 200 + self.random.below(18_000),
         };
         let mut faults = vec![(fault, node, duration_ms)];
-        let mut gap_ms = 200 + self.random.below(stretch * gap_ms);
+        let mut gap_ms = 200 + self.random.below(gap_ms);
         if matches!(
             mix,
             FaultMix::Timeouts | FaultMix::Outages | FaultMix::Harmless
@@ -258,11 +249,11 @@ impl Planner {
     /// cluster no reason to stop anything.
     fn add_commands(&mut self, mix: FaultMix, duration_ms: u64, steps: &mut Vec<Step>) {
         use OperatorCommand::*;
-        let mut commands = match self.scenario.takeover {
-            Takeover::Interruptions => Vec::new(),
-            Takeover::Off | Takeover::Faults => vec![Standby, Move],
-            Takeover::Mixed => vec![Standby, Move, SetAttribute, DeleteHistory],
-            Takeover::Generated => {
+        let mut commands = match self.scenario.profile {
+            Profile::Interruptions => Vec::new(),
+            Profile::QuickStops | Profile::SlowStops => vec![Standby, Move],
+            Profile::Mixed => vec![Standby, Move, SetAttribute, DeleteHistory],
+            Profile::Generated => {
                 let mut all = vec![SetAttribute, PushSavedCib, DeleteHistory, Cleanup, Refresh];
                 all.extend([Reload, Maintenance]);
                 if mix != FaultMix::Harmless && self.random.one_in(2) {

@@ -64,7 +64,7 @@ impl World {
             members: Arc::new(members),
             next_id: NodeId(self.scenario.nodes + 1),
             two_node: self.scenario.two_node,
-            level: self.workload.first_level,
+            level: Level::MAX_SUPPORTED,
             ..State::default()
         };
         for node in &mut self.nodes[all] {
@@ -100,7 +100,6 @@ impl World {
                 node.view = RaftView {
                     state: replica.raft.local(),
                     term: replica.highest_term(),
-                    announced_level: Level(0),
                     ..RaftView::default()
                 };
                 node.replica = Some(Box::new(replica));
@@ -270,7 +269,6 @@ impl World {
     }
 
     fn leadership_changed(&mut self, n: usize) {
-        self.announce_level(n);
         let read = |raft: &Raft| (*raft.leadership().borrow(), raft.voters_with_log_id());
         let Some((leadership, (voters, (term, index)))) = self.with_raft(n, read) else {
             return;
@@ -293,24 +291,8 @@ impl World {
         }
     }
 
-    fn announce_level(&mut self, n: usize) {
-        let view = &mut self.nodes[n].view;
-        let level = view.state.level();
-        if level > std::mem::replace(&mut view.announced_level, level) {
-            self.step_presence(n, presence::Event::Level(level.0));
-            if level.0 >= crate::lifecycle::LEVEL {
-                self.nodes[n].daemon.machine.use_lifecycle();
-                crate::coordinator::use_lifecycle(&mut self.nodes[n].daemon.coordinator);
-            }
-            if level >= Level::OWNERSHIP {
-                self.step_node(n, Event::OwnershipKept);
-            }
-        }
-    }
-
     /// Performs the part of the daemon's periodic tick that concerns Raft.
     pub(super) fn poll_raft(&mut self, n: usize) {
-        self.announce_level(n);
         let read = |raft: &Raft| {
             (
                 raft.applied_term(),

@@ -1,8 +1,6 @@
 //! The CIB writes of simulated clients.
 
-use super::workload::LEVEL_LIMIT_ID;
 use crate::cib::{Cib, Command, Op, Target};
-use crate::raft::Level;
 use crate::xml::Element;
 
 /// The IDs of the operator's temporary changes begin with this.
@@ -43,11 +41,6 @@ pub(super) fn set_maintenance_mode(is_on: bool) -> Command {
     let (id, value) = (format!("{TEMPORARY_ID}maintenance"), is_on.to_string());
     let options = set("cluster_property_set", &id, "maintenance-mode", &value);
     Command::modify("crm_config", options).or_create()
-}
-
-pub(super) fn set_level_limit(level: Level) -> Command {
-    let limit = pair(LEVEL_LIMIT_ID, "level-limit", &level.to_string());
-    Command::modify("crm_config", limit)
 }
 
 /// Replaces the whole CIB with a saved one, which has the current nodes and a newer version.

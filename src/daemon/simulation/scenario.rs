@@ -1,7 +1,6 @@
 //! The simulated cluster configurations.
 
 use super::workload::{Containment, DATABASE, Fencing, Service, ServiceKind, Workload};
-use crate::raft::Level;
 use crate::seeded::Bug;
 
 /// A simulated cluster and its resources.
@@ -26,21 +25,18 @@ pub struct Scenario {
     /// Number of additional primitives, for scale tests. If there are any, the only fault is the
     /// loss of one node.
     pub more: u32,
-    /// Whether the cluster level is raised during the run, switching from leader-granted to
-    /// voter-granted leases.
-    pub raised: bool,
-    /// Whether the cluster is at level 3 or higher and, if so, which faults are injected.
-    pub takeover: Takeover,
+    /// The kind of services and faults.
+    pub profile: Profile,
 }
 
-/// How a scenario exercises the loss timeout, the ownership record and stop budgets.
+/// The kind of services, faults and operator commands in a scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Takeover {
-    /// None of these is in use, as during a rolling upgrade.
-    Off,
-    /// All faults, some longer than a lease, and services that take seconds to stop.
-    Faults,
-    /// Like `Faults`, plus a service that cannot be killed, an unmanaged resource, and an operator
+pub enum Profile {
+    /// All faults, some longer than a lease, and services that stop at once.
+    QuickStops,
+    /// Like `QuickStops`, but services take seconds to stop, and one is a gated address.
+    SlowStops,
+    /// Like `SlowStops`, plus a service that cannot be killed, an unmanaged resource, and an operator
     /// who writes transient attributes and deletes operation history.
     Mixed,
     /// Only network interruptions of up to 4 s: nothing may stop, and no node may be fenced.
@@ -50,10 +46,10 @@ pub enum Takeover {
     Generated,
 }
 
-impl Takeover {
-    /// Whether stops are slow and faults may outlast a lease.
-    pub(super) fn has_faults(self) -> bool {
-        matches!(self, Self::Faults | Self::Mixed | Self::Generated)
+impl Profile {
+    /// Whether services take seconds to stop.
+    pub(super) fn has_slow_stops(self) -> bool {
+        matches!(self, Self::SlowStops | Self::Mixed | Self::Generated)
     }
 }
 
@@ -68,12 +64,11 @@ const THREE_VOTERS: Scenario = Scenario {
     stateful: false,
     freeze: false,
     more: 0,
-    raised: false,
-    takeover: Takeover::Off,
+    profile: Profile::QuickStops,
 };
 
-/// Scenarios at cluster levels 1 and 2, as during a rolling upgrade.
-pub const SCENARIOS: [Scenario; 13] = [
+/// The fixed scenarios.
+pub const SCENARIOS: [Scenario; 16] = [
     THREE_VOTERS,
     Scenario {
         name: "three-fencing",
@@ -128,85 +123,45 @@ pub const SCENARIOS: [Scenario; 13] = [
         ..THREE_VOTERS
     },
     Scenario {
-        name: "three-raised",
-        raised: true,
-        ..THREE_VOTERS
-    },
-    Scenario {
-        name: "three-fencing-raised",
-        fencing: true,
-        stateful: true,
-        raised: true,
-        ..THREE_VOTERS
-    },
-    Scenario {
-        name: "five-raised",
-        nodes: 5,
-        voters: 5,
-        raised: true,
-        ..THREE_VOTERS
-    },
-    Scenario {
-        name: "two-node-raised",
-        nodes: 2,
-        voters: 2,
-        two_node: true,
-        fencing: true,
-        stateful: true,
-        raised: true,
-        ..THREE_VOTERS
-    },
-];
-
-/// Scenarios at cluster level 3.
-pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
-    Scenario {
         name: "takeover",
-        takeover: Takeover::Faults,
+        profile: Profile::SlowStops,
         stateful: true,
         ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-fencing",
-        takeover: Takeover::Faults,
+        profile: Profile::SlowStops,
         fencing: true,
         stateful: true,
         ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-five",
-        takeover: Takeover::Faults,
+        profile: Profile::SlowStops,
         nodes: 5,
         voters: 5,
         ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-witness",
-        takeover: Takeover::Faults,
+        profile: Profile::SlowStops,
         witness: true,
         ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-mixed",
-        takeover: Takeover::Mixed,
-        ..THREE_VOTERS
-    },
-    Scenario {
-        name: "takeover-raised",
-        takeover: Takeover::Faults,
-        fencing: true,
-        raised: true,
+        profile: Profile::Mixed,
         ..THREE_VOTERS
     },
     Scenario {
         name: "interruptions",
-        takeover: Takeover::Interruptions,
+        profile: Profile::Interruptions,
         stateful: true,
         ..THREE_VOTERS
     },
     Scenario {
         name: "interruptions-fencing",
-        takeover: Takeover::Interruptions,
+        profile: Profile::Interruptions,
         fencing: true,
         stateful: true,
         ..THREE_VOTERS
@@ -216,7 +171,7 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
 /// A cluster and configuration that the seed selects.
 pub const GENERATED: Scenario = Scenario {
     name: "generated",
-    takeover: Takeover::Generated,
+    profile: Profile::Generated,
     ..THREE_VOTERS
 };
 
@@ -236,25 +191,20 @@ const LARGE_CLUSTER: Scenario = Scenario {
 impl Scenario {
     /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<Self> {
-        let mut all = SCENARIOS
-            .into_iter()
-            .chain(TAKEOVER_SCENARIOS)
-            .chain([GENERATED, LARGE_CLUSTER]);
+        let mut all = SCENARIOS.into_iter().chain([GENERATED, LARGE_CLUSTER]);
         all.find(|s| s.name == name)
     }
 
     /// Returns the scenario of a seed: a generated one for two seeds in three, and each of the fixed
     /// ones in turn for the third.
     pub(super) fn for_seed(seed: u64) -> Self {
-        let fixed = [&SCENARIOS[..], &TAKEOVER_SCENARIOS].concat();
         match seed % 3 {
-            0 => fixed[(seed / 3 % fixed.len() as u64) as usize],
+            0 => SCENARIOS[(seed / 3 % SCENARIOS.len() as u64) as usize],
             _ => GENERATED,
         }
     }
 
-    /// Returns the fixed scenario that exposes a seeded bug quickly, if the bug affects takeover at
-    /// cluster level 3.
+    /// Returns the fixed scenario that exposes a seeded bug quickly, if the bug affects takeover.
     pub(super) fn for_bug(bug: Bug) -> Option<Self> {
         Self::named(match bug {
             Bug::SuspectIsLost => "interruptions-fencing",
@@ -263,7 +213,6 @@ impl Scenario {
             | Bug::UnmanagedStopped
             | Bug::AttributesDropped
             | Bug::PlanWeakened => "takeover-mixed",
-            Bug::BootUnrecorded => "takeover-raised",
             _ if Bug::TAKEOVER.contains(&bug) => "takeover",
             _ => return None,
         })
@@ -271,7 +220,7 @@ impl Scenario {
 
     /// Returns the services and settings of a scenario that is not generated.
     pub(super) fn workload(&self) -> Workload {
-        let is_slow = self.takeover.has_faults();
+        let is_slow = self.profile.has_slow_stops();
         let service = |kind| Service {
             slowest_stop_ms: u64::from(is_slow) * SLOWEST_STOP_MS,
             ..Service::new(kind)
@@ -285,7 +234,7 @@ impl Scenario {
         services.extend(group.map(|id| (id, member)));
         services.extend(is_slow.then_some(("address", Service::new(ServiceKind::Address))));
         services.extend((self.stateful).then_some((DATABASE, service(ServiceKind::Promotable))));
-        if self.takeover == Takeover::Mixed {
+        if self.profile == Profile::Mixed {
             let third_party = |containment| Service {
                 containment,
                 timeout_ms: 8_000,
@@ -297,10 +246,6 @@ impl Scenario {
         }
         let services = services.into_iter().map(|(id, it)| (id.to_owned(), it));
         let more = (0..self.more).map(|n| (format!("more{n}"), single));
-        let last_level = match self.takeover {
-            Takeover::Off => Level::PROTOBUF,
-            _ => Level::MAX_SUPPORTED,
-        };
         let power = Fencing::Power {
             slowest_ms: 300,
             is_exclusive: false,
@@ -321,12 +266,6 @@ impl Scenario {
             max_clock_skew_ms: 0,
             has_option_rules: false,
             migratable: None,
-            first_level: if self.raised {
-                Level::FIRST
-            } else {
-                last_level
-            },
-            last_level,
         }
     }
 }

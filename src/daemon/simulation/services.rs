@@ -84,8 +84,7 @@ impl World {
     /// be killed within a stop budget: the guarantees exclude the other case.
     fn choose_agent_outcome(&mut self, n: usize, rsc: &str, is_stop: bool) -> AgentOutcome {
         let must_work = || {
-            let is_killable = self.has_takeover()
-                && self.workload.kind(rsc) != Some(ServiceKind::Address)
+            let is_killable = self.workload.kind(rsc) != Some(ServiceKind::Address)
                 && self.workload.containment(rsc) != Containment::External;
             is_stop && self.workload.fencing == Fencing::Off && !is_killable
         };

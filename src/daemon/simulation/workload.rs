@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::scenario::Scenario;
-use crate::raft::Level;
 
 /// The name of the remote node and of its connection resource.
 pub(super) const REMOTE_NODE: &str = "r1";
@@ -13,8 +12,6 @@ pub(super) const REMOTE_NODE: &str = "r1";
 pub(super) const DATABASE: &str = "db";
 pub(super) const DATABASE_CLONE: &str = "db-clone";
 pub(super) const GROUP: &str = "grp";
-/// The ID of the option `level-limit`.
-pub(super) const LEVEL_LIMIT_ID: &str = "o-level-limit";
 
 /// How the loss of a node is proven.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -156,9 +153,6 @@ pub(super) struct Workload {
     pub(super) migratable: Option<String>,
     /// Whether there is a machine that the operator can add to the cluster.
     pub(super) has_spare: bool,
-    /// The cluster level at the start, and after the operator has raised `level-limit`.
-    pub(super) first_level: Level,
-    pub(super) last_level: Level,
 }
 
 impl Workload {
@@ -209,7 +203,6 @@ impl Workload {
             // A large cluster would have a hundred thousand probes.
             ("enable-startup-probes", (scenario.more == 0).to_string()),
             ("node-loss-timeout", format!("{}ms", self.loss_timeout_ms)),
-            ("level-limit", self.first_level.to_string()),
             (
                 "stonith-watchdog-timeout",
                 if has_watchdog { "10s" } else { "0" }.into(),

@@ -14,7 +14,7 @@ use super::operator::Operator;
 use super::plan::Planner;
 use super::random::Random;
 use super::remote::{RemoteEvent, RemoteLinks};
-use super::scenario::{Scenario, Takeover};
+use super::scenario::{Profile, Scenario};
 use super::script::{BurstScript, Script, Step};
 use super::shutdown::DaemonExit;
 use super::workload::{Fencing, Workload};
@@ -186,8 +186,8 @@ impl World {
         };
         let (seed, scenario) = (script.seed, script.scenario);
         let mut random = Random::new(seed);
-        let (scenario, workload) = match scenario.takeover {
-            Takeover::Generated => generate(&mut random, scenario, seed),
+        let (scenario, workload) = match scenario.profile {
+            Profile::Generated => generate(&mut random, scenario, seed),
             _ => (scenario, scenario.workload()),
         };
         let cib = workload.cib(&scenario);
@@ -226,7 +226,7 @@ impl World {
             tolerated_ms: world.tolerated_silence_ms(),
             until: minutes.saturating_mul(60_000),
         });
-        if scenario.takeover == Takeover::Generated {
+        if scenario.profile == Profile::Generated {
             let workload = world.workload.clone();
             world.trace(format_args!("{scenario:?} {workload:?}"));
         }
@@ -288,11 +288,6 @@ impl World {
 
     pub(super) fn random_node(&mut self) -> usize {
         self.random_below(self.nodes.len() as u64) as usize
-    }
-
-    /// Whether the cluster is at level 3 while faults occur.
-    pub(super) fn has_takeover(&self) -> bool {
-        self.scenario.takeover != Takeover::Off
     }
 
     pub(super) fn next_id(&mut self) -> u64 {
@@ -452,7 +447,7 @@ impl World {
 
     /// Returns the time that slow stops may add to a recovery.
     pub(super) fn stop_allowance_ms(&self) -> u64 {
-        u64::from(self.scenario.takeover.has_faults()) * 2 * self.workload.total_stop_ms()
+        u64::from(self.scenario.profile.has_slow_stops()) * 2 * self.workload.total_stop_ms()
     }
 
     fn describe_settle_timeout(&mut self) -> String {
@@ -569,10 +564,8 @@ impl World {
         majority_at
             + if is_long {
                 LONGEST_LEASE_MS
-            } else if self.has_takeover() {
-                LEASE_TIMING.run_lease_ms(self.workload.loss_timeout_ms)
             } else {
-                LEASE_TIMING.lease_ms
+                LEASE_TIMING.run_lease_ms(self.workload.loss_timeout_ms)
             }
     }
 }

@@ -8,8 +8,6 @@ use crate::service::fencing::LoggedFencing;
 /// What the operator remembers.
 #[derive(Debug, Default)]
 pub(in crate::simulation) struct Operator {
-    /// When `level-limit` is raised.
-    pub(super) raises_at: u64,
     /// The CIB as saved before this burst.
     pub(super) saved: Option<Cib>,
     /// The only node that is ever removed.
@@ -41,7 +39,6 @@ pub(in crate::simulation) enum OperatorCommand {
 /// What the operator must still do before the cluster can settle.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::simulation) enum OperatorTask {
-    RaiseLevel,
     RevertChanges,
     RestoreVote(usize),
     PowerOffRemovedNode(usize),

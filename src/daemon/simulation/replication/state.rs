@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::presence::VoterConfigId;
-use crate::raft::{Leadership, Level, PeerLoss, State, TwoNodePhase};
+use crate::raft::{Leadership, PeerLoss, State, TwoNodePhase};
 use crate::terms::NodeId;
 
 /// A node's Raft state after its last run. It is kept while the daemon is down.
@@ -22,5 +22,4 @@ pub(in crate::simulation) struct RaftView {
     /// What the state machines were last told.
     pub(super) announced_voters: VoterConfigId,
     pub(super) announced_applied_term: crate::terms::Term,
-    pub(super) announced_level: Level,
 }
