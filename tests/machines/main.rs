@@ -26,7 +26,7 @@ mod cluster;
 mod fencing;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
-#[path = "../clients/stacks/guide.rs"]
+#[path = "../netns/clients/stacks/guide.rs"]
 mod guide;
 mod lab;
 mod long;

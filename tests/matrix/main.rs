@@ -3,10 +3,13 @@
 //!
 //! | Variable | Effect |
 //! |---|---|
-//! | `SYSTOLE_MATRIX=all` | Runs the pairwise-covering list instead of a sample |
+//! | `SYSTOLE_MATRIX=all` | Runs the pairwise-covering list |
+//! | `SYSTOLE_MATRIX=sample` | Runs a sample of it, as the gate does |
 //! | `SYSTOLE_MATRIX_SEED` | Selects another list |
 //! | `SYSTOLE_MATRIX_LOGS` | Directory for the logs of cells with a fault |
 //! | `SYSTOLE_PACKAGES` | Directory with the Debian packages; by default this build is packaged |
+//!
+//! Without `SYSTOLE_MATRIX` or a filter, only the tests of the harness run.
 //!
 //! The full name of any meaningful cell runs that cell, even if it is not in the list. Cells need
 //! root, cgroup v2, loop devices, `/dev/net/tun` and [`PROGRAMS`]. Without them they are reported
@@ -74,6 +77,8 @@ const PROGRAMS: [&str; 12] = [
 /// What the cells of one run share.
 #[derive(Default)]
 struct Matrix {
+    /// Whether this run is meant to boot hosts.
+    is_selected: bool,
     /// The directory with the hosts' image, which the first cell builds.
     work: OnceLock<TempDir>,
     tally: Mutex<Tally>,
@@ -101,11 +106,15 @@ fn main() -> ExitCode {
 
 fn outside() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    arguments.test_threads = arguments.test_threads.or(Some(2));
+    arguments.test_threads = arguments.test_threads.or(Some(4));
     let seed = env::var("SYSTOLE_MATRIX_SEED").map_or(DEFAULT_SEED, |it| {
         it.parse().expect("SYSTOLE_MATRIX_SEED must be a number")
     });
-    let matrix = Arc::new(Matrix::default());
+    let selection = env::var("SYSTOLE_MATRIX").ok();
+    let matrix = Arc::new(Matrix {
+        is_selected: selection.is_some() || arguments.filter.is_some(),
+        ..Matrix::default()
+    });
     let mut trials = Vec::new();
     let (cells, generated) = match arguments.filter.as_deref().and_then(Cell::parse) {
         Some(cell) => (vec![cell], 1),
@@ -117,9 +126,10 @@ fn outside() -> ExitCode {
                 matrix.run_restart_test()
             }));
             let generated = list.len() + pair::cells().len();
-            match env::var("SYSTOLE_MATRIX").as_deref() {
-                Ok("all") => ([list, pair::cells()].concat(), generated),
-                _ => (plan::sample(list), generated),
+            match selection.as_deref() {
+                Some("all") => ([list, pair::cells()].concat(), generated),
+                Some("sample") | None => (plan::sample(list), generated),
+                Some(text) => panic!("SYSTOLE_MATRIX={text}: expected `all` or `sample`"),
             }
         }
     };
@@ -185,13 +195,17 @@ fn unmet_requirement() -> Option<String> {
     (!has_namespaces).then(|| "namespaces".to_owned())
 }
 
-fn ignore_if_unsupported() -> Option<Completion> {
-    let why = format!("the failure matrix needs {}", unmet_requirement()?);
-    fixtures::require(false, &why);
-    Some(Completion::ignored_with(why))
-}
-
 impl Matrix {
+    /// Returns the result of a test that boots hosts, if it is not to run.
+    fn ignored(&self) -> Option<Completion> {
+        if !self.is_selected {
+            return Some(Completion::ignored_with(".ci/matrix runs it"));
+        }
+        let why = format!("the failure matrix needs {}", unmet_requirement()?);
+        fixtures::require(false, &why);
+        Some(Completion::ignored_with(why))
+    }
+
     fn image(&self) -> PathBuf {
         let work = self.work.get_or_init(|| {
             let work = TempDir::new().unwrap();
@@ -217,7 +231,7 @@ impl Matrix {
     }
 
     fn run_restart_test(&self) -> Result<Completion, Failed> {
-        if let Some(ignored) = ignore_if_unsupported() {
+        if let Some(ignored) = self.ignored() {
             return Ok(ignored);
         }
         match self.run_child(restart::NAME)? {
@@ -227,7 +241,7 @@ impl Matrix {
     }
 
     fn run(&self, cell: Cell) -> Result<Completion, Failed> {
-        if let Some(ignored) = ignore_if_unsupported() {
+        if let Some(ignored) = self.ignored() {
             return Ok(ignored);
         }
         let (has_completed, text) = self.run_child(&cell.to_string())?;

@@ -101,7 +101,7 @@ fn is_there(program: &str) -> bool {
 /// Creates the image's files and returns their directory.
 fn draw_image(lab: &Lab) -> PathBuf {
     let image = lab.dir().join("image");
-    let program = Path::new(env!("CARGO_BIN_EXE_systole"));
+    let program = Path::new(crate::program());
     for dir in ["bin", "proc", "sys", "dev", "etc", "tmp", "srv", "usr/sbin"] {
         fs::create_dir_all(image.join(dir)).unwrap();
     }
@@ -205,7 +205,7 @@ fn hosts(count: u8) -> Option<Lab> {
     }
     let lab = Lab::build(LabConfig {
         hosts: count,
-        program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network: false,
         disks: None,

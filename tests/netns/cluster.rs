@@ -118,7 +118,7 @@ pub(crate) fn on_file_systems_of(hosts: u8, play: impl FnOnce(&Stage<'_>)) {
 fn lab_on(hosts: u8, service_network: bool, disks: Option<PathBuf>) -> Lab {
     Lab::build(LabConfig {
         hosts,
-        program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network,
         disks,

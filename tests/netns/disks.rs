@@ -151,7 +151,7 @@ fn stalled_disk_of_an_idle_sole_node_is_reported() {
         let (hosts, stall) = (stage.lab.names(), StallTiming::once(600_000));
         stage.lab.stall_disks(&hosts, stall).unwrap();
         await_status(true);
-        let program = env!("CARGO_BIN_EXE_systole");
+        let program = crate::program();
         let run = |words: &[&str]| stage.cluster.run(&host, words).unwrap();
         let doctor = run(&[program, "crm", "doctor"]);
         assert!(doctor.out.contains("has been pending"), "{doctor:?}");
@@ -231,7 +231,7 @@ fn killed_lab_leaves_no_loop_devices() {
         files.filter(|file| file.contains(&name)).count()
     };
     let log = fs::File::create(dir.path().join("log")).unwrap();
-    let mut demo = Command::new(env!("CARGO_BIN_EXE_systole"))
+    let mut demo = Command::new(crate::program())
         .args(["demo", "--disks", &name, "--stall", "600000"])
         .env_remove("SYSTOLE_LAB_INSIDE")
         .stdin(Stdio::null())

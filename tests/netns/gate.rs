@@ -84,7 +84,7 @@ fn with_gate(configuration: &[&str], play: impl FnOnce(&Stage<'_>)) {
     }
     let lab = Lab::build(LabConfig {
         hosts: 3,
-        program: env!("CARGO_BIN_EXE_systole").into(),
+        program: crate::program().into(),
         fence_delay: Duration::from_secs(60),
         service_network: false,
         disks: None,

@@ -1,9 +1,6 @@
-//! End-to-end tests with real daemons, agents and network traffic, on hosts made of network
-//! namespaces. Each scenario runs in its own process and namespaces. Concurrency is limited,
-//! because the scenarios measure time.
-//!
-//! A scenario is reported as ignored if namespaces or a program that it needs are unavailable; with
-//! `CI=true`, that is a failure.
+//! End-to-end tests with real daemons, agents, clients and network traffic, on hosts made of network
+//! namespaces. `cargo test` runs those in [`SMOKE`], and `.ci/scenarios` runs all. `runner`
+//! describes how to select others.
 
 #![allow(
     clippy::print_stdout,
@@ -15,13 +12,9 @@
 )]
 
 use std::path::Path;
-use std::process::{Command, ExitCode};
-use std::sync::RwLock;
+use std::process::ExitCode;
 
-use libtest_mimic::{Arguments, Completion, Failed, Trial};
-use systole_lab::namespaces::{NamespaceSide, enter_namespaces};
-
-use fixtures::in_ci;
+use runner::{Test, Tier, program};
 
 mod attribute_agents;
 mod automation;
@@ -30,6 +23,7 @@ mod balance_status;
 mod blocked_ports;
 mod bundles;
 mod certificates;
+mod clients;
 mod cluster;
 mod connections;
 mod disks;
@@ -60,6 +54,7 @@ mod remote;
 mod remote_chaos;
 mod report;
 mod rest_api;
+mod runner;
 mod sbd;
 mod secrets;
 mod service;
@@ -70,12 +65,33 @@ mod vip;
 mod voters;
 mod vrrp;
 mod vrrp_sync_groups;
+mod web;
 mod writer;
 
 /// A scenario's name and its function, which panics on failure.
 type Scenario = (&'static str, fn());
 
-const SCENARIO: &str = "SYSTOLE_SCENARIO";
+/// The scenarios of a plain `cargo test`: a short one for each mechanism that only a kernel shows.
+const SMOKE: &[&str] = &[
+    "balance::failed_servers_are_removed_and_restored",
+    "cluster::acknowledged_writes_survive_a_leader_change",
+    "cluster::cold_start",
+    "cluster::failover_when_the_active_leader_crashes",
+    "cluster::guard_stops_the_resources_of_a_frozen_daemon",
+    "cluster::partitioned_host_is_fenced_before_takeover",
+    "cluster::partitioned_host_releases_the_address_before_takeover",
+    "gate::addresses_stop_answering_without_any_process",
+    "masking::secrets_appear_in_no_output",
+    "pair::survives_either_host",
+    "remote::dead_node_is_fenced_once",
+    "takeover::a_reload_causes_no_resource_action",
+    "two_nodes::exactly_one_node_survives_a_partition",
+    "two_nodes::graceful_shutdown_causes_no_fencing",
+    "vrrp::is_moved_by_a_cluster",
+    // These start no cluster.
+    "differential::accepted_differences_are_documented",
+    "differential::shrinking_keeps_what_fails",
+];
 
 fn scenarios() -> Vec<Scenario> {
     [
@@ -148,103 +164,18 @@ fn has_real_root(need: &str) -> bool {
 }
 
 fn main() -> ExitCode {
-    match std::env::var(SCENARIO) {
-        Ok(name) => inside(&name),
-        Err(_) => outside(),
+    let test = |scenario: Scenario| Test {
+        // An upgrade must not lose a lease.
+        runs_alone: upgrade::SCENARIOS.iter().any(|it| it.0 == scenario.0),
+        ..Test::new(scenario)
+    };
+    let mut tests: Vec<Test> = scenarios().into_iter().map(test).collect();
+    tests.extend(clients::tests());
+    tests.extend(web::tests());
+    for name in SMOKE {
+        let test = tests.iter_mut().find(|it| it.name == *name);
+        test.unwrap_or_else(|| panic!("SMOKE names no scenario: {name}"))
+            .tier = Tier::Smoke;
     }
-}
-
-fn outside() -> ExitCode {
-    let mut arguments = Arguments::from_args();
-    // Scenarios spend most of their time waiting for their clusters.
-    arguments.test_threads = arguments.test_threads.or(Some(2));
-    let possible = arguments.list || namespaces_are_possible();
-    let trials = scenarios()
-        .into_iter()
-        .map(|(name, _)| {
-            Trial::ignorable_test(name, move || in_turn(name)).with_ignored_flag(!possible)
-        })
-        .collect();
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    if !possible && in_ci() {
-        eprintln!("CI=true: skipping the scenarios is a failure");
-        return ExitCode::FAILURE;
-    }
-    conclusion.exit_code()
-}
-
-fn namespaces_are_possible() -> bool {
-    match run_in_child("nothing") {
-        Ok(_) => true,
-        Err(why) => {
-            eprintln!(
-                "SKIPPED: end-to-end scenarios: {}",
-                why.message().unwrap_or("no namespaces")
-            );
-            false
-        }
-    }
-}
-
-/// Runs a scenario. Upgrade scenarios must not lose a lease, so they run with no other scenario
-/// competing for CPU.
-fn in_turn(name: &str) -> Result<Completion, Failed> {
-    static BUSY: RwLock<()> = RwLock::new(());
-    if upgrade::SCENARIOS.iter().any(|(known, _)| *known == name) {
-        let _alone = BUSY.write();
-        return run_in_child(name);
-    }
-    let _beside_others = BUSY.read();
-    run_in_child(name)
-}
-
-fn run_in_child(name: &str) -> Result<Completion, Failed> {
-    let me = std::env::current_exe()?;
-    let output = Command::new(me).env(SCENARIO, name).output()?;
-    if output.status.success() {
-        print!("{}", String::from_utf8_lossy(&output.stdout));
-        let errors = String::from_utf8_lossy(&output.stderr);
-        let skipped = errors.lines().find_map(|it| it.strip_prefix("SKIPPED: "));
-        return Ok(skipped.map_or(Completion::Completed, Completion::ignored_with));
-    }
-    let text = [output.stdout, output.stderr].concat();
-    Err(String::from_utf8_lossy(&text).into_owned().into())
-}
-
-fn inside(name: &str) -> ExitCode {
-    match enter_namespaces() {
-        Ok(NamespaceSide::Outside(code)) => return ExitCode::from(code),
-        Ok(NamespaceSide::Inside) => {}
-        Err(e) => {
-            eprintln!("{e}");
-            return ExitCode::from(77);
-        }
-    }
-    if let Some((_, scenario)) = scenarios().into_iter().find(|(known, _)| *known == name)
-        && std::panic::catch_unwind(scenario).is_err()
-    {
-        print_daemon_logs();
-        return ExitCode::FAILURE;
-    }
-    ExitCode::SUCCESS
-}
-
-/// Prints the daemons' logs after a failure, because they vanish with the namespaces and a rare
-/// failure may not recur.
-fn print_daemon_logs() {
-    const LINES: usize = 40;
-    let hosts = std::fs::read_dir("/run/systole-lab").into_iter().flatten();
-    let mut logs: Vec<_> = hosts
-        .flatten()
-        .map(|it| it.path().join("daemon.log"))
-        .collect();
-    logs.sort();
-    for path in logs {
-        let Ok(text) = std::fs::read_to_string(&path) else {
-            continue;
-        };
-        let lines: Vec<&str> = text.lines().collect();
-        let tail = &lines[lines.len().saturating_sub(LINES)..];
-        println!("--- end of {}\n{}", path.display(), tail.join("\n"));
-    }
+    runner::run(tests)
 }

@@ -46,7 +46,7 @@ const FAST: &str = "version 3\n advert_int 0.3";
 /// Returns the scenario's name, for use in resource names. Concurrent labs share the cgroups of
 /// resources with the same name, so one scenario's guard would kill the processes of another.
 fn scenario() -> String {
-    std::env::var(crate::SCENARIO)
+    std::env::var(crate::runner::SCENARIO)
         .unwrap()
         .replace("pair::", "")
 }
@@ -555,7 +555,7 @@ fn matches_keepalived() {
     let mut python = std::process::Command::new("/usr/bin/python3");
     assert!(
         python
-            .args(["-B", script, env!("CARGO_BIN_EXE_systole"), "0", "2"])
+            .args(["-B", script, crate::program(), "0", "2"])
             .status()
             .unwrap()
             .success()

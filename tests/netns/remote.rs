@@ -69,7 +69,7 @@ struct Stage<'a> {
 fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     let lab = Lab::build(LabConfig {
         hosts: 4,
-        program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network: false,
         disks: None,

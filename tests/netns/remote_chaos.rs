@@ -26,7 +26,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
 /// One round of short interruptions, and one of faults that make the cluster recover services.
 // rules/safety S1, S2, S5, S16
 fn a_generated_configuration_survives_faults_and_an_operator() {
-    let output = Command::new(env!("CARGO_BIN_EXE_systole"))
+    let output = Command::new(crate::program())
         .args([
             "lab",
             "chaos",
@@ -36,6 +36,8 @@ fn a_generated_configuration_survives_faults_and_an_operator() {
             "--devices",
             "power",
         ])
+        // Only the number of rounds ends the run.
+        .args(["--minutes", "60"])
         .args(["--rounds", "2", "--round", "12", "--max-stop", "1"])
         .args(["--only", "cut,cut-all,pause,power-off,stop-fails"])
         .args([
@@ -54,6 +56,7 @@ fn a_generated_configuration_survives_faults_and_an_operator() {
     for count in ["writes_acknowledged", "stops"] {
         assert!(report[count].as_u64() > Some(0), "{count}: {progress}");
     }
+    // It is the first fault of the second round, so no earlier one can have had its host fenced.
     let power_offs = report["faults"]["power-off"].as_u64();
     assert!(power_offs > Some(0), "{progress}");
     assert_ne!(report["actions"], serde_json::json!({}), "{progress}");
@@ -136,7 +139,7 @@ fn process_of(line: &str) -> Option<String> {
 /// Runs the chaos test and returns its output. Meanwhile, reboots hosts and restarts daemons as
 /// real machines would.
 fn chaos(stage: &Stage<'_>, reach: &str, words: &[&str]) -> String {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_systole"))
+    let mut child = Command::new(crate::program())
         .args([
             "lab",
             "chaos",

@@ -36,7 +36,7 @@ const SECOND: Duration = Duration::from_secs(1);
 pub(crate) fn lab(hosts: u8) -> Lab {
     let plan = LabConfig {
         hosts,
-        program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network: false,
         disks: None,

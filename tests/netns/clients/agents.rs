@@ -13,9 +13,9 @@ use systole_host::clock::wall_ms;
 use systole_lab::cluster::Cluster;
 use systole_lab::lab::{CLIENT, Lab, LabConfig};
 
-use crate::lab::{PROGRAM, Ran, Stage, furnish, machine};
+use crate::clients::lab::{Ran, Stage, furnish, machine};
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+pub(crate) const SCENARIOS: &[crate::clients::Session] = &[
     (
         "agents::redis",
         "/usr/bin/redis-server /usr/bin/redis-cli /usr/lib/ocf/resource.d/heartbeat/redis",
@@ -45,7 +45,7 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     furnish();
     let lab = Lab::build(LabConfig {
         hosts: 3,
-        program: PathBuf::from(PROGRAM),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network: false,
         disks: None,

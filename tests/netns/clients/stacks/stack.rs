@@ -10,8 +10,8 @@ use systole_host::clock::wall_ms;
 use systole_lab::cluster::Cluster;
 use systole_lab::lab::{CLIENT, Lab, LabConfig};
 
-use crate::guide::{self, Step};
-use crate::lab::{PROGRAM, Ran, Stage, furnish, machine};
+use super::guide::{self, Step};
+use crate::clients::lab::{Ran, Stage, furnish, machine};
 
 /// The service address, which is 192.0.2.100 in the guides.
 pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -37,7 +37,7 @@ pub(crate) fn run(name: &str, test: impl FnOnce(&Stack<'_>)) {
     furnish();
     let lab = Lab::build(LabConfig {
         hosts: 3,
-        program: PathBuf::from(PROGRAM),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network: false,
         disks: None,
@@ -50,8 +50,8 @@ pub(crate) fn run(name: &str, test: impl FnOnce(&Stack<'_>)) {
     fs::write(machine().join("hosts"), known).unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |path: &str| fs::read_to_string(root.join(path)).unwrap();
-    let functions = read("tests/clients/stacks/common.sh");
-    let functions = functions + &read(&format!("tests/clients/stacks/{name}.sh"));
+    let functions = read("tests/netns/clients/stacks/common.sh");
+    let functions = functions + &read(&format!("tests/netns/clients/stacks/{name}.sh"));
     fs::write(lab.dir().join("functions.sh"), functions).unwrap();
 
     let stack = Stack {

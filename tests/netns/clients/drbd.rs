@@ -3,10 +3,10 @@
 
 use std::fs;
 
-use crate::agents::{self, sh, until};
-use crate::lab::{self, Stage};
+use crate::clients::agents::{self, sh, until};
+use crate::clients::lab::{self, Stage};
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+pub(crate) const SCENARIOS: &[crate::clients::Session] = &[
     (
         "drbd::handlers_recognize_live_and_fenced_peers",
         "/usr/lib/drbd/crm-fence-peer.9.sh /usr/sbin/cibadmin",

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use systole_lab::lab::Lab;
 use tokio::runtime::Runtime;
 
-pub(crate) const DRIVER: &str = "/usr/bin/chromedriver";
+const DRIVER: &str = "/usr/bin/chromedriver";
 const PORT: u16 = 9515;
 /// Timeout for operations whose duration is not under test.
 const PATIENCE: Duration = Duration::from_secs(45);

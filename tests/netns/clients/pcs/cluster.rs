@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{FILES, gone, has_all};
-use crate::session::*;
+use crate::clients::session::*;
 
 pub(super) fn bundles(s: &mut Session<'_>) {
     s.step(

@@ -3,13 +3,13 @@
 //!
 //! ```text
 //! npm install --prefix /tmp/axe axe-core
-//! SYSTOLE_AXE=/tmp/axe/node_modules/axe-core/axe.min.js cargo test --test web -- access
+//! SYSTOLE_AXE=/tmp/axe/node_modules/axe-core/axe.min.js cargo test --test netns -- web::access
 //! ```
 
 use serde_json::{Value, json};
 
-use crate::browser::{Browser, ENTER, ESCAPE, TAB};
-use crate::fixture::{Stage, on_stage};
+use super::browser::{Browser, ENTER, ESCAPE, TAB};
+use super::fixture::{Stage, on_stage};
 
 const AXE: &str = "SYSTOLE_AXE";
 const VIEWS: [&str; 19] = [

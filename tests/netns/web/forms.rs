@@ -5,8 +5,8 @@ use std::time::Instant;
 use serde_json::json;
 use systole_lab::service;
 
-use crate::browser::Browser;
-use crate::fixture::{Stage, on_empty_stage, patiently};
+use super::browser::Browser;
+use super::fixture::{Stage, on_empty_stage, patiently};
 
 const FLOWS: [(&str, fn(&Stage<'_>, &Browser)); 9] = [
     ("an empty cluster gets a fenced web server", web_server),

@@ -8,7 +8,7 @@
 //! that occurs in every run is a failure.
 //!
 //! ```text
-//! DIFF_SEEDS=100 DIFF_JOBS=4 cargo test --test clients -- differential::sequences --nocapture
+//! DIFF_SEEDS=100 DIFF_JOBS=4 cargo test --test netns -- differential::sequences --nocapture
 //! ```
 //!
 //! | Variable | Meaning | Default |
@@ -16,7 +16,6 @@
 //! | `DIFF_FIRST`, `DIFF_SEEDS` | The first seed, and the number of sequences | 1, the sample |
 //! | `DIFF_STEPS` | Steps in a sequence | 20 |
 //! | `DIFF_JOBS` | Sequences that run at the same time | 2 |
-//! | `DIFF_PROGRAM` | The `systole` binary | The one that cargo built |
 //! | `DIFF_RUNS` | Maximum number of runs of a sequence with differences | 4 |
 //! | `DIFF_TRIES` | Maximum number of runs to shrink a sequence | 20 |
 //! | `DIFF_KEEP` | Directory for the sequences with differences, and their logs | None |
@@ -31,7 +30,7 @@ mod facts;
 mod generate;
 mod journal;
 mod nodes;
-#[path = "../../fuzzing/rng.rs"]
+#[path = "../../../fuzzing/rng.rs"]
 mod rng;
 mod sequence;
 mod shrink;
@@ -49,7 +48,7 @@ use facts::Kind;
 use nodes::Stack;
 use sequence::Sequence;
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+pub(crate) const SCENARIOS: &[crate::clients::Session] = &[
     (SCENARIO, "/usr/sbin/pacemakerd /usr/sbin/corosync", main),
     (
         "differential::accepted_differences_are_documented",
@@ -100,14 +99,8 @@ fn main() {
         Some((_, program)) => return side::serve(Stack::Systole, program.into()),
         None => {}
     }
-    let program = path("DIFF_PROGRAM").unwrap_or_else(|| crate::lab::PROGRAM.into());
-    assert!(
-        program.is_file(),
-        "DIFF_PROGRAM: {} is not a file",
-        program.display()
-    );
     let settings = Settings {
-        program,
+        program: crate::program().into(),
         runs: number("DIFF_RUNS").unwrap_or(4).max(1),
         tries: number("DIFF_TRIES").unwrap_or(20),
         keep: path("DIFF_KEEP"),

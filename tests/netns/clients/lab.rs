@@ -23,14 +23,6 @@ use systole_admin::links;
 use systole_lab::cluster::Cluster;
 use systole_lab::lab::{Lab, LabConfig};
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[("lab::hold", "/", hold)];
-
-/// The binary under test.
-pub(crate) const PROGRAM: &str = match option_env!("SYSTOLE_TEST_PROGRAM") {
-    Some(packaged) => packaged,
-    None => env!("CARGO_BIN_EXE_systole"),
-};
-
 /// The lab directory, which has the same path on every host.
 const TOP: &str = "/run/systole-lab";
 
@@ -65,7 +57,7 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     furnish();
     let lab = Lab::build(LabConfig {
         hosts: 3,
-        program: PathBuf::from(PROGRAM),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network: false,
         disks: None,
@@ -93,14 +85,14 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
 pub(crate) fn furnish() {
     let top = machine();
     let daemons = top.join("daemons");
-    links::create(&daemons, Path::new(PROGRAM), false).unwrap();
+    links::create(&daemons, Path::new(crate::program()), false).unwrap();
     // Remove our `crm`, because crmsh's is the client under test.
     fs::remove_file(daemons.join("crm")).unwrap();
     for name in links::names().filter(|name| *name != "crm") {
         for folder in ["/usr/sbin", "/usr/bin"] {
             let path = Path::new(folder).join(name);
             if path.is_file() {
-                bind(Path::new(PROGRAM), &path);
+                bind(Path::new(crate::program()), &path);
             }
         }
     }
@@ -126,7 +118,7 @@ pub(crate) fn furnish() {
     fs::write(&hosts, "").unwrap();
     bind(&hosts, Path::new("/etc/hosts"));
     let agents = top.join("agents");
-    systole_cluster::agents::install(&agents, Path::new(PROGRAM)).unwrap();
+    systole_cluster::agents::install(&agents, Path::new(crate::program())).unwrap();
     let there = Path::new("/usr/lib/ocf/resource.d");
     if there.is_dir() {
         let (others, both) = (top.join("ocf-others"), top.join("ocf"));
@@ -290,10 +282,7 @@ impl Stage<'_> {
 }
 
 /// Keeps the lab running for an hour, for manual experiments.
-fn hold() {
-    if std::env::var_os("SYSTOLE_HOLD").is_none() {
-        return;
-    }
+pub(crate) fn hold() {
     on_stage(|stage| {
         let me = fs::read_link("/proc/self").unwrap();
         println!("the test cluster is up (pid {} inside)", me.display());

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use systole_lab::lab::CLIENT;
 
-use crate::browser::Browser;
-use crate::fixture::{Stage, on_stage, patiently};
+use super::browser::Browser;
+use super::fixture::{Stage, on_stage, patiently};
 
 /// UID of an existing, unprivileged user.
 const NOBODY: &str = "65534";

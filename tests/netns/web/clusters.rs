@@ -6,8 +6,8 @@ use std::time::Duration;
 use systole_lab::cluster::Cluster;
 use systole_lab::lab::{Lab, LabConfig};
 
-use crate::browser::Browser;
-use crate::fixture::patiently;
+use super::browser::Browser;
+use super::fixture::patiently;
 
 const SERVICE: &str =
     "property stonith-enabled=false\nprimitive till ocf:systole:Dummy op monitor interval=10s\n";
@@ -15,7 +15,7 @@ const SERVICE: &str =
 pub(crate) fn two() {
     let lab = Lab::build(LabConfig {
         hosts: 3,
-        program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network: false,
         disks: None,

@@ -2,7 +2,7 @@
 //! tags.
 
 use super::{gone, has_all, on};
-use crate::session::*;
+use crate::clients::session::*;
 
 pub(super) fn constraints(s: &mut Session<'_>) {
     s.step(

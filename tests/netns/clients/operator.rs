@@ -3,18 +3,19 @@
 
 use serde_json::Value;
 
-use super::lab::{PROGRAM, Stage, on_stage};
+use super::lab::{Stage, on_stage};
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[("operator::drill_and_doctor", "/", || {
-    on_stage(|stage| {
-        drill(stage);
-        doctor(stage);
-    });
-})];
+pub(crate) const SCENARIOS: &[crate::clients::Session] =
+    &[("operator::drill_and_doctor", "/", || {
+        on_stage(|stage| {
+            drill(stage);
+            doctor(stage);
+        });
+    })];
 
 /// Runs our crm shell and returns its exit code and JSON output.
 fn crm(stage: &Stage<'_>, line: &str) -> (i32, Value) {
-    let words: Vec<&str> = [PROGRAM, "crm"]
+    let words: Vec<&str> = [crate::program(), "crm"]
         .into_iter()
         .chain(line.split(' '))
         .collect();
@@ -58,7 +59,7 @@ fn drill(stage: &Stage<'_>) {
     assert_eq!(verdict(&told, &hosts[2], "free")["verdict"], "survives");
 
     let line = format!("drill --node {} --really --json", hosts[1]);
-    let ran = stage.sh(&hosts[0], &format!("{PROGRAM} crm {line}"));
+    let ran = stage.sh(&hosts[0], &format!("{} crm {line}", crate::program()));
     assert_eq!(ran.code, 107, "{}", ran.text());
     assert_eq!(stage.runs_on("bound"), [hosts[1].clone()]);
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use systole_lab::cluster::{Cluster, Prober};
 use systole_lab::lab::{Lab, LabConfig};
 
-use crate::browser::Browser;
+use super::browser::Browser;
 
 /// A fence device, a virtual IP and a group of two resources.
 pub(crate) const CONFIGURATION: &str = r#"
@@ -53,7 +53,7 @@ pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
 pub(crate) fn on_empty_stage(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     let lab = Lab::build(LabConfig {
         hosts: 3,
-        program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
+        program: PathBuf::from(crate::program()),
         fence_delay: Duration::from_millis(5),
         service_network: false,
         disks: None,

@@ -10,7 +10,7 @@ mod configure;
 mod operate;
 mod shadows;
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+pub(crate) const SCENARIOS: &[crate::clients::Session] = &[
     ("crmsh::configure", CRM, || run(configure::play)),
     ("crmsh::operate", CRM, || run(operate::play)),
     ("crmsh::shadows", CRM, || run(shadows::play)),

@@ -7,10 +7,10 @@ mod resources;
 
 use std::time::Duration;
 
-use crate::lab::{Ran, Stage, on_stage};
-use crate::session::*;
+use crate::clients::lab::{Ran, Stage, on_stage};
+use crate::clients::session::*;
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[("pcs::session", NEEDS, session)];
+pub(crate) const SCENARIOS: &[crate::clients::Session] = &[("pcs::session", NEEDS, session)];
 
 /// Required paths: pcs itself, and the packages whose programs are replaced by ours.
 const NEEDS: &str =

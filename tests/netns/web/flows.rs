@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use systole_host::clock::boot_us;
 
-use crate::browser::Browser;
-use crate::fixture::{Stage, on_stage};
+use super::browser::Browser;
+use super::fixture::{Stage, on_stage};
 
 /// A hostile string with HTML markup and a bidi override.
 const ODD: &str = "<b>x</b>&quot;\u{202e}gnp";

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{gone, has_all, on, one_promoted};
-use crate::session::*;
+use crate::clients::session::*;
 
 pub(super) fn agents(s: &mut Session<'_>) {
     s.step("resource standards", prints(&["ocf", "systemd"]));

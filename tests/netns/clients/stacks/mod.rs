@@ -6,52 +6,32 @@
 //! package installation and the boot would do on a real machine, and the client.
 //!
 //! ```text
-//! .ci/stacks                                 installs the packages and runs all stacks
-//! cargo test --test stacks -- postgresql     one stack
+//! .ci/stacks                 installs the packages and runs all stacks
+//! .ci/stacks postgresql      one stack
 //! ```
 
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    missing_docs,
-    reason = "a custom test harness: it prints its results and spawns the programs under test"
-)]
-
-use std::process::ExitCode;
-
-use runner::Scenario;
 use stack::{ADDRESS, Stack};
 
-#[path = "../../support/fixtures.rs"]
-mod fixtures;
 mod guide;
-#[path = "../lab.rs"]
-#[allow(dead_code, reason = "shared with the test program `clients`")]
-mod lab;
-#[path = "../runner.rs"]
-mod runner;
 mod stack;
 
-fn main() -> ExitCode {
-    runner::run(&[
-        (
-            "stacks::postgresql",
-            "/usr/lib/postgresql/15 /usr/lib/ocf/resource.d/heartbeat/pgsqlms",
-            || test_database("postgresql"),
-        ),
-        (
-            "stacks::galera",
-            "/usr/sbin/mariadbd /usr/lib/galera /usr/lib/ocf/resource.d/heartbeat/galera",
-            || test_database("galera"),
-        ),
-        (
-            "stacks::mariadb",
-            "/usr/sbin/mariadbd /usr/lib/ocf/resource.d/heartbeat/mysql",
-            test_mariadb,
-        ),
-    ])
-}
+pub(crate) const SCENARIOS: &[super::Session] = &[
+    (
+        "stacks::postgresql",
+        "/usr/lib/postgresql/15 /usr/lib/ocf/resource.d/heartbeat/pgsqlms",
+        || test_database("postgresql"),
+    ),
+    (
+        "stacks::galera",
+        "/usr/sbin/mariadbd /usr/lib/galera /usr/lib/ocf/resource.d/heartbeat/galera",
+        || test_database("galera"),
+    ),
+    (
+        "stacks::mariadb",
+        "/usr/sbin/mariadbd /usr/lib/ocf/resource.d/heartbeat/mysql",
+        test_mariadb,
+    ),
+];
 
 /// Tests a database on three nodes. Its guide switches over to host2, and later returns host2.
 fn test_database(name: &str) {

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use crate::browser::Browser;
-use crate::fixture::{Stage, on_stage, on_stage_in};
-use crate::forms::fill;
+use super::browser::Browser;
+use super::fixture::{Stage, on_stage, on_stage_in};
+use super::forms::fill;
 
 /// Environment variable that names the output directory.
 pub(crate) const FOLDER: &str = "SYSTOLE_SHOTS";
