@@ -49,7 +49,7 @@ impl ChaosTest<'_> {
     pub(super) fn inject(&mut self, injection: Injection) -> Result<(), HarnessError> {
         let (fault, host) = (injection.fault, injection.host.as_str());
         let is_taken = is_exclusive(fault) && self.has_fault(host, is_exclusive);
-        if !self.is_healthy(host) || self.lab.is_disk_stalled(host) || is_taken {
+        if !self.is_exposed(host, fault) || self.lab.is_disk_stalled(host) || is_taken {
             return Ok(());
         }
         let from_us = clock::boot_us();
@@ -88,6 +88,16 @@ impl ChaosTest<'_> {
             });
         }
         Ok(())
+    }
+
+    /// Whether a fault can strike a host now. A power cut needs no daemon, so it does not depend on
+    /// how long a reload takes.
+    fn is_exposed(&self, host: &str, fault: Fault) -> bool {
+        let is_being_replaced = self.supervision.being_replaced.as_deref() == Some(host);
+        match fault {
+            Fault::PowerOff | Fault::Blackout if !is_being_replaced => self.lab.is_on(host),
+            _ => self.is_healthy(host),
+        }
     }
 
     /// Returns the hosts that a fault disturbs. A stop that fails disturbs its host only when it
