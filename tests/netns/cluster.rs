@@ -4,7 +4,7 @@
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -499,7 +499,7 @@ fn acknowledged_writes_survive_a_leader_change() {
         };
         let first = step(&writer, "0");
         assert_eq!(first.code, 0, "{}", first.err);
-        let end = AtomicBool::new(false);
+        let (end, progress) = (AtomicBool::new(false), AtomicUsize::new(0));
         let (acknowledged, counted, unknown) = thread::scope(|scope| {
             let writing = scope.spawn(|| {
                 let (mut done, mut counted, mut unknown) = (Vec::new(), 0, 0);
@@ -516,20 +516,26 @@ fn acknowledged_writes_survive_a_leader_change() {
                         0 => counted += 1,
                         _ => unknown += 1,
                     }
+                    progress.store(done.len().min(counted), Ordering::Relaxed);
                 }
                 (done, counted, unknown)
             });
-            thread::sleep(Duration::from_secs(2));
-            stage.lab.crash(&leader).unwrap();
-            thread::sleep(Duration::from_secs(6));
+            let await_writes = || {
+                let goal = progress.load(Ordering::Relaxed) + 10;
+                let is_reached = || progress.load(Ordering::Relaxed) >= goal;
+                stage.cluster.wait("ten more writes", 60_000, is_reached)
+            };
+            let waited = await_writes()
+                .and_then(|()| Ok(stage.lab.crash(&leader)?))
+                .and_then(|()| await_writes());
             end.store(true, Ordering::Relaxed);
+            waited.unwrap();
             writing.join().unwrap()
         });
         println!(
             "{} names and {counted} steps acknowledged, {unknown} steps without an answer",
             acknowledged.len()
         );
-        assert!(acknowledged.len() > 10 && counted > 10);
         let xml = stage
             .cluster
             .crm_on_any_host(&["configure", "show", "xml"])
@@ -542,7 +548,7 @@ fn acknowledged_writes_survive_a_leader_change() {
             );
         }
         let tally = xml.split("name=\"tally\" value=\"").nth(1).unwrap();
-        let tally: u64 = tally.split('"').next().unwrap().parse().unwrap();
+        let tally: usize = tally.split('"').next().unwrap().parse().unwrap();
         assert!(
             (counted..=counted + unknown).contains(&tally),
             "{counted} increments were acknowledged and {unknown} got no response, but {tally} were applied"
