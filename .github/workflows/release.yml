@@ -10,6 +10,10 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
+      - uses: actions/cache@v4
+        with:
+          path: target/released/*/systole.xz
+          key: released-${{ hashFiles('.ci/released', 'tests/released/*/state/*') }}
       - run: .ci/released
       - run: .ci/tier
       - uses: actions/upload-artifact@v4

@@ -10,10 +10,19 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [explore, stacks, faults, operations, matrix, machines]
+        tier: [static, scenarios, explore, stacks, faults, operations, matrix, machines]
     runs-on: [self-hosted, linux]
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - if: matrix.tier == 'scenarios'
+        uses: actions/cache@v4
+        with:
+          path: target/released/*/systole.xz
+          key: released-${{ hashFiles('.ci/released', 'tests/released/*/state/*') }}
+      - if: matrix.tier == 'scenarios'
+        run: .ci/released
       - run: .ci/tier ${{ matrix.tier }}
       - if: failure()
         uses: actions/upload-artifact@v4
