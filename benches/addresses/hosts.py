@@ -2,21 +2,19 @@
 
 import os
 import re
-import signal
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
 
+from namespaces import ENVIRONMENT, IDLE, Namespaces, need
+
 BOOT = """set -e; hostname $1; cd $2
 for d in /run /var/lib /etc/systole; do [ ! -d $d ] || mount -t tmpfs -o mode=755 tmpfs $d; done
 mkdir -p /run/resource-agents /var/lib/systole $1; mount --bind $1 /var/lib/systole
-ip link set lo up; echo ready; exec > /dev/null
-while :; do sleep 3600 & wait $! || :; done"""
+"""
 # The guard runs under the name of the binary's file, which may be any.
 DAEMONS = "^[^ ]* (daemon|guard)( |$)"
-ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C"}
 
 
 def ip(commands: str) -> None:
@@ -25,12 +23,8 @@ def ip(commands: str) -> None:
 
 
 def wait(what: str, condition: Callable[[], object], seconds: float = 120, pause: float = 0.05) -> None:
-    """Polls until the condition holds."""
-    end = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > end:
-            raise TimeoutError(f"waited {seconds} s for {what}")
-        time.sleep(pause)
+    """Polls until the condition holds, often enough to measure the time."""
+    need(what, condition, seconds, pause)
 
 
 class Host:
@@ -44,15 +38,10 @@ class Host:
     def power_on(self) -> None:
         """Boots the host, and starts the daemon that it ran before."""
         (self.directory / f"{self.name}.off").unlink(missing_ok=True)
-        namespaces = ["setpriv", "--pdeathsig", "KILL", "unshare", "-mnuip", "--mount-proc", "--kill-child"]
-        command = [*namespaces, "bash", "-c", BOOT, "-", self.name, str(self.directory)]
-        self.holder = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=ENVIRONMENT)
-        if not self.holder.stdout or self.holder.stdout.readline() != b"ready\n":
-            raise OSError("failed to create namespaces; run this as root")
-        self.pid = int(Path(f"/proc/{self.holder.pid}/task/{self.holder.pid}/children").read_text())
+        self.namespaces = Namespaces(["bash", "-c", BOOT + IDLE, "-", self.name, str(self.directory)])
+        self.pid = self.namespaces.pid
         for n in (0, 1):
-            peer = f"eth{n} address 02:00:00:00:0{n}:{self.number:02x} netns {self.pid}"
-            ip(f"link add {self.name}-{n} up master br{n} type veth peer name {peer}")
+            self.namespaces.connect(f"eth{n}", f"02:00:00:00:0{n}:{self.number:02x}", f"br{n}", f"{self.name}-{n}")
             self.run(f"ip link set eth{n} up; ip address add 10.7{n}.0.{self.number}/16 dev eth{n}")
         self.run("sysctl -q net.ipv4.conf.all.arp_ignore=1")
         if self.daemon:
@@ -63,23 +52,12 @@ class Host:
         ip(f"link set {self.name}-0 nomaster\nlink set {self.name}-1 nomaster")
         (self.directory / f"{self.name}.off").touch()
         with open(f"/proc/{self.pid}/ns/net", "rb"):  # keeps the links until they are deleted
-            os.kill(self.pid, signal.SIGKILL)
-            self.holder.communicate()
+            self.namespaces.kill()
             ip(f"link delete {self.name}-0\nlink delete {self.name}-1")
 
     def run(self, script: str, check: bool = True) -> str:
         """Runs a shell script in the shared directory, and returns its output."""
-        script = f"cd {self.directory}; PATH=$PWD:$PATH; {script}"
-        command = ["nsenter", "-t", str(self.pid), "-m", "-n", "-u", "-i", "-p", "bash", "-c", script]
-        with tempfile.TemporaryFile("w+") as output:
-            done = subprocess.run(
-                command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=ENVIRONMENT, check=False
-            )
-            output.seek(0)
-            text = output.read()
-        if check and done.returncode:
-            raise OSError(f"{self.name}: {script}: {text[-2000:]}")
-        return text
+        return self.namespaces.run(f"cd {self.directory}; PATH=$PWD:$PATH; {script}", check)[1]
 
     def start(self, daemon: str) -> None:
         """Starts a daemon in the background."""

@@ -293,7 +293,7 @@ def main() -> int:
             print(f"{args.program}: {scenarios[args.scenario](args, hosts)}", flush=True)
         finally:
             for host in hosts:
-                if host.holder.returncode is None:
+                if host.namespaces.holder.returncode is None:
                     host.power_off()
             for log in directory.glob("*.log") if args.logs else []:
                 args.logs.mkdir(parents=True, exist_ok=True)

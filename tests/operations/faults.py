@@ -7,7 +7,8 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from hosts import enter, sh
+from hosts import enter
+from namespaces import sh
 from scenarios import FAMILIES, NAMES
 
 JOURNALS = r"""grep -v ' [SP] ' /mnt/ledger

@@ -2,13 +2,14 @@
 
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
 import threading
 import time
 from pathlib import Path
+
+from namespaces import ENVIRONMENT, Namespaces, need, sh, within
 
 HERE = Path(__file__).resolve().parent
 SHARED = Path("/mnt")
@@ -30,30 +31,6 @@ user 2 true "admin" "secret" admin 10 md5
 """
 
 
-def sh(script, prefix=(), check=True):
-    """Returns the exit code and the output."""
-    with tempfile.TemporaryFile("w+", errors="replace") as output:
-        command = [*prefix, "timeout", "-k2", "300", "bash", "-c", script]
-        code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
-        output.seek(0)
-        text = output.read()
-    if check and code:
-        raise OSError(f"{script}: exit {code}: {text}")
-    return code, text
-
-
-def within(seconds, condition):
-    end = time.monotonic() + seconds
-    while not (result := condition()) and time.monotonic() < end:
-        time.sleep(0.4)
-    return result
-
-
-def need(what, condition, seconds=90):
-    if not within(seconds, condition):
-        raise TimeoutError(what)
-
-
 def take_lines(name):
     """Empties a shared log, and returns the words that it had."""
     path = SHARED / name
@@ -67,7 +44,7 @@ def enter(packages, names=("systole", "systole-pacemaker-tools")):
     if "HOSTS_CGROUP" not in os.environ:
         own = Path("/proc/self/cgroup").read_text().split("0::")[-1].strip()
         group = tempfile.mkdtemp(dir=sh("findmnt -no TARGET -t cgroup2")[1].split()[0] + own)
-        environment = {"PATH": "/usr/sbin:/usr/bin", "LANG": "C.UTF-8", "HOME": "/root", "HOSTS_CGROUP": group}
+        environment = {**ENVIRONMENT, "HOSTS_CGROUP": group}
         unshare = ["setpriv", "--pdeathsig", "KILL", "unshare", "-mnpiu", "--kill-child", "--mount-proc"]
         try:
             sys.exit(subprocess.call([*unshare, sys.executable, "-uB", *sys.argv], env=environment))
@@ -97,26 +74,21 @@ class Host:
 
     def power_on(self):
         group = tempfile.mkdtemp(dir=os.environ["HOSTS_CGROUP"])
-        script = f"chmod 755 {group}; echo 0 >{group}/cgroup.procs; exec unshare -mnuipCf /mnt/boot {self.name}"
         with open(self.home / "console", "w") as console:
-            holder = subprocess.Popen(["sh", "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=console)
-        assert holder.stdout.readline() == b"ready\n", (self.home / "console").read_text()
-        self.pid = int(sh(f"pgrep -P {holder.pid}")[1])
-        peer = f"eth0 address 02:00:00:00:00:0{self.name[-1]} netns {self.pid}"
-        sh(f"ip link add {self.name} up master br0 type veth peer name {peer}; cd {self.home}; rm -f cut; touch on")
+            self.namespaces = Namespaces(["/mnt/boot", self.name], group, console)
+        self.namespaces.connect("eth0", f"02:00:00:00:00:0{self.name[-1]}", "br0", self.name)
+        sh(f"cd {self.home}; rm -f cut; touch on")
         self.run(f"ip link set eth0 up gso_max_segs 1; ip address add {self.address}/24 brd + dev eth0")
         self.run("ip route add 203.0.113.0/24 via 192.0.2.1")
-        os.write(holder.stdin.fileno(), b"\n")
-        threading.Thread(target=self.await_power_cut, args=[holder], daemon=True).start()
+        os.write(self.namespaces.holder.stdin.fileno(), b"\n")
+        threading.Thread(target=self.await_power_cut, args=[self.namespaces], daemon=True).start()
         need("the boot", lambda: self.succeeds("systemctl is-active dbus"))
 
-    def await_power_cut(self, holder):
-        while holder.poll() is None and not (self.home / "cut").exists():
+    def await_power_cut(self, namespaces):
+        while namespaces.holder.poll() is None and not (self.home / "cut").exists():
             time.sleep(0.1)
         sh(f"ip link delete {self.name}", check=False)
-        if holder.poll() is None:
-            os.kill(self.pid, signal.SIGKILL)
-        holder.communicate()
+        namespaces.kill()
         (self.home / "on").unlink()
 
     def crash(self):
@@ -124,8 +96,7 @@ class Host:
         need("the power cut", lambda: not self.is_on)
 
     def run(self, script, check=True):
-        prefix = ["nsenter", "-t", str(self.pid), "-m", "-n", "-u", "-i", "-p", "-C"]
-        return sh('crm() { systole crm "$@"; }; ' + script, prefix, check)
+        return self.namespaces.run('crm() { systole crm "$@"; }; ' + script, check)
 
     def output(self, script):
         return self.run(script, check=False)[1]

@@ -9,7 +9,8 @@ import re
 import sys
 import time
 
-from hosts import NAMES, Cluster, enter, need, sh, within
+from hosts import NAMES, Cluster, enter
+from namespaces import need, sh, within
 
 PREPARATION = r"""cp /usr/bin/sleep /usr/bin/app; cp /usr/bin/sleep /usr/bin/worker; useradd app; touch /etc/app.env
 printf '[Service]\nType=exec\nUser=app\nEnvironmentFile=/etc/app.env\nExecStart=/usr/bin/app infinity\n' \

@@ -6,7 +6,8 @@ import threading
 import time
 from dataclasses import dataclass
 
-from hosts import HERE, SHARED, Cluster, need, sh, within
+from hosts import HERE, SHARED, Cluster
+from namespaces import need, sh, within
 
 LEDGER = SHARED / "ledger"
 AGENT = "/usr/lib/ocf/resource.d/test/Ledger"

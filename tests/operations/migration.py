@@ -5,7 +5,8 @@ import threading
 import time
 from pathlib import Path
 
-from hosts import NAMES, SHARED, SSH, Host, enter, need, sh, take_lines
+from hosts import NAMES, SHARED, SSH, Host, enter, take_lines
+from namespaces import need, sh
 
 VIP = "192.0.2.100"
 MIGRATE = "systole migrate --yes"

@@ -10,7 +10,8 @@ import shlex
 import sys
 import xml.etree.ElementTree as ET
 
-from hosts import HERE, SHARED, Cluster, enter, need, sh, take_lines, within
+from hosts import HERE, SHARED, Cluster, enter, take_lines
+from namespaces import need, sh, within
 
 PREPARATION = r"""mkdir -p /srv/postgres; sed -i 's/^worker_processes.*//' /etc/nginx/nginx.conf
 printf '[Service]\nExecStart=sleep infinity\nExecStopPost=sh -c "echo %%H >>/mnt/stopped"\n' \

@@ -2,8 +2,9 @@
 
 from time import sleep, time
 
-from hosts import SHARED, need, sh, within
+from hosts import SHARED
 from ledger import Judged, primitive, runs, switch, where
+from namespaces import need, sh, within
 
 NAMES, FAMILIES = [], {}
 ALL, TWO, FOUR, WITNESS = (1, 2, 3), ["voter"] * 2, ["voter"] * 4, ["voter", "voter", "witness"]

@@ -3,7 +3,8 @@
 import sys
 from pathlib import Path
 
-from hosts import NAMES, SSH, Cluster, enter, need, take_lines
+from hosts import NAMES, SSH, Cluster, enter, take_lines
+from namespaces import need
 
 PREPARATION = f"""{SSH}
 rm -f /etc/init.d/corosync /etc/init.d/pacemaker; mkdir /etc/corosync/uidgid.d

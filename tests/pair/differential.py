@@ -10,7 +10,8 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from network import Network, within
+from namespaces import within
+from network import Network
 
 CHECKS = """global_defs {
 script_user root
@@ -107,8 +108,8 @@ class Observer:
     def state(self):
         self.calls, found = {}, set()
         for host in self.network.hosts:
-            found |= {f"{host.name} {' '.join(it.split())}" for it in host.run(KERNEL).splitlines()}
-            for subject, state in re.findall(r"^(\S+ \S+) (\S+)", host.run("cat /run/told"), re.MULTILINE):
+            found |= {f"{host.name} {' '.join(it.split())}" for it in host.output(KERNEL).splitlines()}
+            for subject, state in re.findall(r"^(\S+ \S+) (\S+)", host.output("cat /run/told"), re.MULTILINE):
                 self.calls.setdefault(f"{host.name} {subject}", []).append(state)
         return found | {f"{subject} {states[-1]}" for subject, states in self.calls.items()}
 
@@ -122,7 +123,7 @@ def compare(seed):
             before = [it.calls for it in sides]
             for it in (theirs, ours):
                 it.write(text)
-                (it.switch if host is None else it.hosts[host]).run(command)
+                (it.switch if host is None else it.hosts[host]).output(command)
             time.sleep(5)
             if not within(15, lambda: sides[0].state() == sides[1].state(), 1):
                 a, b = (it.state() for it in sides)
