@@ -11,14 +11,15 @@
     reason = "the bench starts the program as agents do, and says how long it took"
 )]
 
-#[expect(dead_code, reason = "tests need more of it")]
-#[path = "../tests/suite/one_node/mod.rs"]
-mod one_node;
+#[path = "../tests/support/loopback.rs"]
+mod loopback;
+#[path = "../tests/support/wait.rs"]
+mod wait;
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use one_node::{Node, SYSTOLE};
+use loopback::{Node, SYSTOLE};
 
 /// Commands to measure. Two are baselines: `true` shows the cost of spawning any process, and
 /// `crm_error`, which does not contact the daemon, shows our startup cost.

@@ -9,11 +9,8 @@
 
 #![expect(clippy::print_stdout, reason = "a bench prints what it measures")]
 
-use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,7 +18,14 @@ use std::time::Duration;
 use systole::cib::Command;
 use systole::xml::Element;
 use systole_cluster::rpc::{AdminRequest, AdminResponse, Client};
-use systole_host::clock::{Mono, boot_us};
+use systole_host::clock::boot_us;
+
+use loopback::Cluster;
+
+#[path = "../tests/support/loopback.rs"]
+mod loopback;
+#[path = "../tests/support/wait.rs"]
+mod wait;
 
 fn main() {
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -31,7 +35,7 @@ fn main() {
     let folder = folder();
     let sync = sync_cost(folder.path());
     println!("fdatasync of 4 KiB: {}", show(sync.clone()));
-    let mut cluster = Cluster::start(folder.path());
+    let mut cluster = start_cluster(folder);
     let leader = runtime.block_on(cluster.leader());
     println!("idle: {}", cluster.memory());
 
@@ -42,7 +46,7 @@ fn main() {
         "   median {:.2} ms of the wanted {budget:.2} ms (1.5 x fdatasync + 1 ms)",
         at(&sorted(alone), 50)
     );
-    let follower = (0..3).find(|n| *n != leader).expect("three");
+    let follower = (1..=3).find(|n| *n != leader).expect("three");
     let through = runtime.block_on(load(vec![cluster.socket(follower)], Duration::from_secs(5)));
     println!("1 client at a follower: {}", show(through));
 
@@ -58,9 +62,11 @@ fn main() {
     let sockets = (0..8).map(|_| cluster.socket(leader)).collect();
     let running = runtime.spawn(load(sockets, Duration::from_secs(12)));
     std::thread::sleep(Duration::from_secs(3));
-    cluster.kill(follower);
+    let daemon = &mut cluster.daemons[follower - 1];
+    daemon.kill().expect("the signal is sent");
+    daemon.wait().expect("the daemon exits");
     std::thread::sleep(Duration::from_secs(2));
-    cluster.spawn(follower);
+    cluster.daemon(follower);
     let all = runtime.block_on(running).expect("no panic");
     println!(
         "8 clients, a follower killed and back after 2 s: {}",
@@ -209,114 +215,27 @@ async fn write(client: &mut Client, seq: u64, command: Command) {
     }
 }
 
-/// Three daemons, killed on drop.
-struct Cluster {
-    folder: PathBuf,
-    daemons: BTreeMap<usize, Child>,
+/// Starts three daemons, with no cluster activity other than the writes.
+fn start_cluster(folder: tempfile::TempDir) -> Cluster {
+    let cluster = Cluster::empty_in(folder).with_nodes(3);
+    cluster.say(
+        1,
+        "crm configure property maintenance-mode=true stonith-enabled=false",
+    );
+    cluster
 }
 
 impl Cluster {
-    fn start(folder: &Path) -> Self {
-        let mut cluster = Self {
-            folder: folder.to_owned(),
-            daemons: BTreeMap::new(),
-        };
-        for n in 0..3 {
-            let name = format!("n{n}");
-            let address = TcpListener::bind(format!("127.0.0.{}:0", n + 1))
-                .and_then(|listener| listener.local_addr())
-                .expect("a free port")
-                .to_string();
-            let node = ["--name", &name, "--address", &address];
-            if n == 0 {
-                cluster.run(0, &[&["init"], &node[..]].concat());
-            } else {
-                let token = String::from_utf8(cluster.run(0, &["token"]).stdout).expect("text");
-                cluster.run(n, &[&["join"], &node[..], &[token.trim()]].concat());
-            }
-            cluster.spawn(n);
-            cluster.until(n, &["crm", "cluster", "wait", "5"]);
-        }
-        // Suppress all cluster activity other than the writes.
-        cluster.run(
-            0,
-            &[
-                "crm",
-                "configure",
-                "property",
-                "maintenance-mode=true",
-                "stonith-enabled=false",
-            ],
-        );
-        cluster
-    }
-
-    fn home(&self, n: usize) -> PathBuf {
-        self.folder.join(format!("n{n}"))
-    }
-
     fn socket(&self, n: usize) -> PathBuf {
         self.home(n).join("systole.sock")
     }
 
-    fn command(&self, n: usize) -> std::process::Command {
-        #[expect(clippy::disallowed_methods, reason = "a bench needs no process group")]
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_systole"));
-        command
-            .env("SYSTOLE_DIR", self.home(n))
-            .env_remove("CIB_file");
-        command
-    }
-
-    fn run(&self, n: usize, words: &[&str]) -> Output {
-        let output = self
-            .command(n)
-            .args(words)
-            .output()
-            .expect("the program starts");
-        assert!(output.status.success(), "{words:?}: {output:?}");
-        output
-    }
-
-    fn until(&self, n: usize, words: &[&str]) {
-        let end = Mono::now().plus(30_000);
-        while !self
-            .command(n)
-            .args(words)
-            .output()
-            .is_ok_and(|o| o.status.success())
-        {
-            assert!(Mono::now() < end, "{words:?} fails for 30 s");
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    }
-
-    fn spawn(&mut self, n: usize) {
-        let daemon = self
-            .command(n)
-            .args(["daemon", "--dir"])
-            .arg(self.home(n))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn();
-        self.daemons.insert(n, daemon.expect("the program starts"));
-    }
-
-    fn kill(&mut self, n: usize) {
-        if let Some(mut daemon) = self.daemons.remove(&n) {
-            // The daemon may already have exited.
-            let _ = daemon.kill();
-            let _ = daemon.wait();
-        }
-    }
-
     async fn leader(&self) -> usize {
-        let mut client = Client::connect(&self.socket(0))
+        let mut client = Client::connect(&self.socket(1))
             .await
             .expect("the daemon answers");
         match client.call(&AdminRequest::Status).await {
-            Ok(AdminResponse::Status(status)) => status.leader.map_or(0, |id| id.0 as usize - 1),
+            Ok(AdminResponse::Status(status)) => status.leader.map_or(1, |id| id.0 as usize),
             other => panic!("{other:?}"),
         }
     }
@@ -324,7 +243,7 @@ impl Cluster {
     /// Returns the proportional set size (PSS) of each daemon.
     fn memory(&self) -> String {
         let mut all = Vec::new();
-        for (n, daemon) in &self.daemons {
+        for (n, daemon) in (1..).zip(&self.daemons) {
             let text = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", daemon.id()))
                 .unwrap_or_default();
             let line = text.lines().find_map(|line| line.strip_prefix("Pss:"));
@@ -334,17 +253,6 @@ impl Cluster {
             all.push(format!("n{n} {:.1} MiB", kib / 1024.0));
         }
         format!("PSS {}", all.join(", "))
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for n in 0..3 {
-            self.kill(n);
-        }
-        // Let the guards notice that their daemons exited, stop any resources (there are none) and
-        // exit.
-        std::thread::sleep(Duration::from_secs(2));
     }
 }
 

@@ -4,7 +4,7 @@ use super::*;
 
 pub(crate) fn tokens(lab: &Lab) {
     let dir = shown(&lab.top.join("joining"));
-    let address = free_address();
+    let address = free_address().to_string();
     let join = |token: &str| {
         let words = [
             "join",
@@ -68,7 +68,7 @@ fn forged(token: &str, change: impl FnOnce(&mut serde_json::Value)) -> String {
 
 /// A node of another cluster connects to this node as if it were one of its members.
 pub(crate) fn foreign_cluster(lab: &Lab) {
-    let other = Node::start(&lab.top, "other");
+    let other = start_node(&lab.top, "other");
     let before = lab.node.version();
     let token = other.tool(&["token", "--role", "learner"]).fine().out;
     let ghost = shown(&lab.top.join("ghost"));
@@ -79,21 +79,18 @@ pub(crate) fn foreign_cluster(lab: &Lab) {
         "--name",
         "n2",
         "--address",
-        &lab.node.address,
+        &lab.node.address.to_string(),
         token.trim(),
     ];
     ran(&mut systole(&words)).refused(78, &["in use by systole", "--force"]);
     let words = [&words[..], &["--force"]].concat();
     ran(&mut systole(&words)).fine();
-    wait_for("the foreign node is refused", || {
+    until("the foreign node is refused", || {
         let line = lab.node.log();
-        line.contains("belongs to another cluster").then_some(())
+        line.contains("belongs to another cluster")
     });
-    wait_for("the other node says why", || {
-        other
-            .log()
-            .contains("belongs to another cluster")
-            .then_some(())
+    until("the other node says why", || {
+        other.log().contains("belongs to another cluster")
     });
     let status = other.tool(&["crm", "cluster", "status"]).fine().out;
     assert!(
@@ -104,11 +101,12 @@ pub(crate) fn foreign_cluster(lab: &Lab) {
 }
 
 pub(crate) fn wrong_user(lab: &Lab) {
-    if !rustix::process::geteuid().is_root() {
-        return skip("only root can run a tool as another user");
+    let is_root = rustix::process::geteuid().is_root();
+    if !fixtures::require(is_root, "only root can run a tool as another user") {
+        return;
     }
     let program = lab.top.join("systole");
-    fs::copy(PROGRAM, &program).expect("room for a copy");
+    fs::copy(SYSTOLE, &program).expect("room for a copy");
     set_mode(&program, 0o755);
     let as_nobody = |words: &[&str]| {
         let asked = lab.node.command(words);
@@ -132,10 +130,11 @@ pub(crate) fn wrong_user(lab: &Lab) {
     ];
     let before = lab.node.version();
     set_mode(&lab.top, 0o711);
+    set_mode(lab.node.dir.path(), 0o711);
     for words in commands {
         as_nobody(words).refused(4, &["permission denied", "uid 65534", "run it as root"]);
     }
-    set_mode(&lab.node.dir, 0o711);
+    set_mode(&lab.node.home(), 0o711);
     for words in commands {
         as_nobody(words).refused(
             4,
@@ -146,7 +145,7 @@ pub(crate) fn wrong_user(lab: &Lab) {
             ],
         );
     }
-    set_mode(&lab.node.dir, 0o700);
+    set_mode(&lab.node.home(), 0o700);
     assert_eq!(before, lab.node.version(), "something was changed");
     assert!(
         lab.node.log().contains("permission denied for user"),

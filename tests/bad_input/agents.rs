@@ -15,7 +15,7 @@ pub(crate) fn misbehaving_agents(lab: &Lab) {
         words.push(timeout);
         lab.node.tool(&words).fine();
     }
-    let failed = |id: &str| wait_for(id, || lab.node.result(&format!("{id}_last_failure_0")));
+    let failed = |id: &str| until(id, || lab.node.result(&format!("{id}_last_failure_0")));
     let hung = failed("hang");
     assert_eq!(
         (hung.get("op-status"), hung.get("rc-code")),
@@ -24,7 +24,8 @@ pub(crate) fn misbehaving_agents(lab: &Lab) {
     );
     let reason = hung.get("exit-reason").unwrap_or_default();
     assert!(reason.contains("did not complete within 1s"), "{reason}");
-    let left = processes(|line, env| line.contains("sleep") && env.contains(&shown(&lab.node.dir)));
+    let left =
+        processes(|line, env| line.contains("sleep") && env.contains(&shown(&lab.node.home())));
     assert!(left.is_empty(), "killed with all that it started: {left:?}");
 
     let lost = failed("all-is-lost");
@@ -32,7 +33,7 @@ pub(crate) fn misbehaving_agents(lab: &Lab) {
     assert_eq!(lost.get("exit-reason"), Some("all is lost"));
 
     // Excessive output is discarded and is not a failure.
-    wait_for("the talkative one runs", || {
+    until("the talkative one runs", || {
         let result = lab.node.result("flood_last_0")?;
         (result.get("operation") == Some("start") && result.get("rc-code") == Some("0"))
             .then_some(())
@@ -65,7 +66,7 @@ pub(crate) fn misbehaving_agents(lab: &Lab) {
             "needed=1",
         ])
         .fine();
-    wait_for("another resource is started", || {
+    until("another resource is started", || {
         let result = lab.node.result("next_last_0")?;
         (result.get("operation") == Some("start")).then_some(())
     });

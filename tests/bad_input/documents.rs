@@ -284,7 +284,7 @@ pub(crate) fn oversized_document(lab: &Lab) {
             &["huge.xml", "67108864"],
         ),
     ]);
-    assert!(began.elapsed() < PATIENCE, "{:?}", began.elapsed());
+    assert!(began.elapsed() < TIMEOUT, "{:?}", began.elapsed());
 }
 
 /// A large but valid change must not stall the daemon.
@@ -307,5 +307,5 @@ pub(crate) fn large_document(lab: &Lab) {
     lab.node
         .tool(&["cibadmin", "--delete-all", "--force", "-A", "//acl_role"])
         .fine();
-    assert!(began.elapsed() < PATIENCE, "{:?}", began.elapsed());
+    assert!(began.elapsed() < TIMEOUT, "{:?}", began.elapsed());
 }

@@ -2,7 +2,6 @@
 
 use super::*;
 
-pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_systole");
 /// UID of the user `nobody` on Linux.
 pub(crate) const NOBODY: u32 = 65534;
 
@@ -81,7 +80,7 @@ pub(crate) fn ran(command: &mut Command) -> Ran {
 
 #[expect(clippy::disallowed_methods, reason = "a test is its own caller")]
 pub(crate) fn systole(words: &[&str]) -> Command {
-    let mut command = Command::new(PROGRAM);
+    let mut command = Command::new(SYSTOLE);
     command.args(words).env_remove("SYSTOLE_DIR");
     for name in ["CIB_file", "CIB_shadow", "RUST_LOG"] {
         command.env_remove(name);
@@ -89,73 +88,21 @@ pub(crate) fn systole(words: &[&str]) -> Command {
     command
 }
 
-/// Timeout for waits. It is generous, so that a busy machine does not cause failures.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
-
 #[expect(clippy::disallowed_methods, reason = "a test waits in real time")]
 pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-#[track_caller]
-pub(crate) fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let until = now() + PATIENCE;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(now() < until, "waited in vain: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
-/// A running daemon. It and its guard are killed on drop.
-pub(crate) struct Node {
-    pub(crate) dir: PathBuf,
-    pub(crate) address: String,
-    pub(crate) daemon: Child,
+/// Starts a single-node cluster that has the agents below `top`.
+pub(crate) fn start_node(top: &Path, cluster: &'static str) -> Node {
+    let mut launcher = Launcher::new("normal").with_env("OCF_ROOT", &shown(&top.join("ocf")));
+    launcher.cluster_name = Some(cluster);
+    Node::launch(launcher, |settings| settings)
 }
 
 impl Node {
-    pub(crate) fn start(top: &Path, cluster: &str) -> Self {
-        let dir = top.join(cluster);
-        let address = free_address();
-        let name = shown(&dir);
-        let words = [
-            "init",
-            "--dir",
-            &name,
-            "--name",
-            "n1",
-            "--address",
-            &address,
-        ];
-        ran(systole(&words).args(["--cluster", cluster])).fine();
-        let log = fs::File::create(top.join(format!("{cluster}.log"))).expect("writable");
-        let daemon = systole(&["daemon", "--dir", &name, "--die-with-parent"])
-            .env("OCF_ROOT", top.join("ocf"))
-            .stdout(log.try_clone().expect("a second handle"))
-            .stderr(log)
-            .spawn()
-            .expect("the daemon can be started");
-        let node = Self {
-            dir,
-            address,
-            daemon,
-        };
-        wait_for("the daemon answers", || {
-            (node.tool(&["crm", "node", "show"]).exit == 0).then_some(())
-        });
-        node
-    }
-
     pub(crate) fn command(&self, words: &[&str]) -> Command {
-        let mut command = systole(words);
-        let ocf_root = self.dir.with_file_name("ocf");
-        command
-            .env("SYSTOLE_DIR", &self.dir)
-            .env("OCF_ROOT", ocf_root);
-        command
+        self.launcher.command(&self.home(), words)
     }
 
     pub(crate) fn tool(&self, words: &[&str]) -> Ran {
@@ -170,10 +117,6 @@ impl Node {
     pub(crate) fn version(&self) -> [String; 3] {
         let cib = self.cib();
         ["admin_epoch", "epoch", "num_updates"].map(|name| cib.get(name).unwrap_or("").to_owned())
-    }
-
-    pub(crate) fn log(&self) -> String {
-        fs::read_to_string(self.dir.with_extension("log")).unwrap_or_default()
     }
 
     pub(crate) fn settle(&self) {
@@ -197,30 +140,6 @@ impl Node {
             self.tool(words).refused(*exit, said);
         }
         assert_eq!(before, self.version(), "something was changed");
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // The daemon may already have exited, in which case a test has failed.
-        let _ = self.daemon.kill();
-        let _ = self.daemon.wait();
-        for (pid, _) in
-            processes(|line, _| line.contains("guard") && line.contains(&shown(&self.dir)))
-        {
-            kill(pid);
-        }
-        for (pid, _) in
-            processes(|_, env| env.contains(&format!("SYSTOLE_DIR={}", shown(&self.dir))))
-        {
-            kill(pid);
-        }
-    }
-}
-
-pub(crate) fn kill(pid: i32) {
-    if let Some(pid) = rustix::process::Pid::from_raw(pid) {
-        let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
     }
 }
 
@@ -250,24 +169,6 @@ pub(crate) fn shown(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// Returns an address with two consecutive free ports.
-pub(crate) fn free_address() -> String {
-    wait_for("two free ports", || {
-        let first = TcpListener::bind("127.0.0.1:0").ok()?;
-        let port = first.local_addr().ok()?.port();
-        TcpListener::bind(("127.0.0.1", port.checked_add(1)?)).ok()?;
-        Some(format!("127.0.0.1:{port}"))
-    })
-}
-
-/// Reports a check as skipped on this machine. Fails in CI, where all prerequisites must be
-/// present.
-pub(crate) fn skip(why: &str) {
-    let in_ci = std::env::var("CI").is_ok_and(|ci| ci == "true");
-    assert!(!in_ci, "CI=true, and this can't be checked: {why}");
-    println!("SKIPPED: {why}");
-}
-
 /// Environment shared by all tests.
 pub(crate) struct Lab {
     pub(crate) node: Node,
@@ -280,7 +181,7 @@ impl Lab {
         fs::create_dir_all(&agents).expect("writable");
         fs::write(agents.join("Odd"), AGENT).expect("writable");
         set_mode(&agents.join("Odd"), 0o755);
-        let node = Node::start(top, "main");
+        let node = start_node(top, "main");
         let top = top.to_owned();
         node.tool(&["crm", "configure", "property", "stonith-enabled=false"])
             .fine();
@@ -296,14 +197,11 @@ impl Lab {
             ])
             .fine();
         }
-        wait_for("the first resources run", || {
-            ["a_last_0", "b_last_0"]
-                .iter()
-                .all(|id| {
-                    node.result(id)
-                        .is_some_and(|e| e.get("operation") == Some("start"))
-                })
-                .then_some(())
+        until("the first resources run", || {
+            ["a_last_0", "b_last_0"].iter().all(|id| {
+                node.result(id)
+                    .is_some_and(|e| e.get("operation") == Some("start"))
+            })
         });
         Self { node, top }
     }
@@ -316,6 +214,14 @@ impl Lab {
     }
 }
 
-pub(crate) fn set_mode(path: &Path, mode: u32) {
-    fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("ours");
+impl Drop for Lab {
+    /// Kills the agents that a failed test has left hanging.
+    fn drop(&mut self) {
+        let own = format!("SYSTOLE_DIR={} ", shown(&self.node.home()));
+        for (pid, _) in processes(|_, env| env.contains(&own)) {
+            if let Some(pid) = rustix::process::Pid::from_raw(pid) {
+                let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
+            }
+        }
+    }
 }

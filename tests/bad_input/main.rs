@@ -15,11 +15,9 @@
 )]
 
 use std::fs;
-use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,14 +26,22 @@ use systole::xml::{Element, Limits};
 mod access;
 mod agents;
 mod documents;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod lab;
+#[path = "../support/loopback.rs"]
+mod loopback;
 mod usage;
+#[path = "../support/wait.rs"]
+mod wait;
 
 use access::*;
 use agents::*;
 use documents::*;
 use lab::*;
+use loopback::{Launcher, Node, SYSTOLE, free_address, set_mode};
 use usage::*;
+use wait::{TIMEOUT, until};
 
 const TRIALS: [(&str, fn(&Lab)); 17] = [
     ("help", help),

@@ -36,7 +36,7 @@ impl<'a> Talk<'a> {
         start(CLIENT, ["hold", &control]);
         let await_listener = |host: &str, ss_arguments: &str| {
             let what = format!("talk.py listens on {host}");
-            crate::vrrp::until(&what, Duration::from_secs(30), || {
+            crate::wait::until_within(&what, Duration::from_secs(30), || {
                 let sockets = crate::vip::shell(lab, host, &format!("ss -Hln {ss_arguments}"));
                 sockets.contains("LISTEN")
             });

@@ -82,11 +82,9 @@ fn is_on_loopback(lab: &Lab, host: &str, ip: &str) -> bool {
 }
 
 fn until_gone(lab: &Lab, host: &str, ip: &str) {
-    let begin = Instant::now();
-    while is_on_loopback(lab, host, ip) {
-        assert!(begin.elapsed() < Duration::from_secs(8), "{ip} stays on lo");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    let what = format!("the removal of {ip} from lo");
+    let is_gone = || !is_on_loopback(lab, host, ip);
+    crate::wait::until_within(&what, Duration::from_secs(8), is_gone);
 }
 
 /// Two addresses drain at once. When one has finished, the old host must still not answer ARP

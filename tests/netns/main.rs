@@ -65,6 +65,8 @@ mod vip;
 mod voters;
 mod vrrp;
 mod vrrp_sync_groups;
+#[path = "../support/wait.rs"]
+mod wait;
 mod web;
 mod writer;
 

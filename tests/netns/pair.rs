@@ -212,7 +212,7 @@ fn replaces_keepalived() {
          is-active) [ -e /run/keepalived.pid ] ;;\nesac";
     script(&lab, "systemctl", systemctl);
     shell(&lab, "host1", "mkdir -p /run/systemd/system");
-    crate::vrrp::until("keepalived is master", Duration::from_secs(15), || {
+    crate::wait::until_within("keepalived is master", Duration::from_secs(15), || {
         lab.holders(VIP) == ["host1"]
     });
     let pair = Pair::init(&lab, &conf);

@@ -11,6 +11,7 @@ use systole_lab::lab::{CLIENT, Job, Lab, Output};
 use systole_lab::prober::ProbeLog;
 
 use crate::vip::lab;
+use crate::wait::until_within;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("vrrp::is_moved_by_a_cluster", is_moved_by_a_cluster),
@@ -124,17 +125,6 @@ fn ask_always(lab: &Lab) -> impl Fn() -> ProbeLog {
     move || ProbeLog::read(&file).unwrap_or_default()
 }
 
-pub(crate) fn until(what: &str, limit: Duration, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + limit;
-    while !is_so() {
-        assert!(
-            Instant::now() < end,
-            "timed out after {limit:?} waiting for: {what}"
-        );
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
 /// Waits until `host` replies and is the only holder. Returns the outage in milliseconds.
 fn answered_by(
     lab: &Lab,
@@ -143,7 +133,7 @@ fn answered_by(
     since_us: u64,
     what: &str,
 ) -> f64 {
-    until(what, 8 * SECOND, || {
+    until_within(what, 8 * SECOND, || {
         let answers = record().answers;
         answers.last().is_some_and(|a| a.who == host) && lab.holders(VIP) == [host]
     });
@@ -305,7 +295,7 @@ fn interoperates_in_every_protocol_variant() {
         said.out.trim().to_owned()
     };
     let all = 0..dialects.len();
-    until("keepalived holds all addresses", 8 * SECOND, || {
+    until_within("keepalived holds all addresses", 8 * SECOND, || {
         all.clone().all(|i| has("host2", i))
     });
     for i in all.clone() {
@@ -323,7 +313,7 @@ fn interoperates_in_every_protocol_variant() {
     }
     for i in all {
         let name = dialects[i].0;
-        until(
+        until_within(
             &format!("keepalived accepts the adverts of {name}"),
             8 * SECOND,
             || has("host1", i) && !has("host2", i),
@@ -338,7 +328,7 @@ fn silent_master_keeps_its_address() {
     let lab = lab(2);
     let wrong = "authentication {\n auth_type PASS\n auth_pass theirs\n }";
     keepalived(&lab, "host2", &theirs(100, wrong));
-    until("keepalived is master", 8 * SECOND, || {
+    until_within("keepalived is master", 8 * SECOND, || {
         lab.holders(VIP) == ["host2"]
     });
     done(&lab, "host1", "start", &ours(150, "; auth_pass=ours"));
@@ -369,7 +359,7 @@ fn silent_master_keeps_its_address() {
     let said = done(&lab, "host1", "monitor", &ours(90, "; auth_pass=theirs"));
     assert!(said.out.starts_with("contested: "), "{}", said.out);
     shell(&lab, "host2", &format!("ip address del {VIP}/24 dev eth0"));
-    until("we take over the released address", 5 * SECOND, || {
+    until_within("we take over the released address", 5 * SECOND, || {
         lab.holders(VIP) == ["host1"]
     });
     assert_eq!(lab.overlap_us(VIP), 0);
@@ -428,7 +418,7 @@ fn address_of_a_frozen_speaker_expires() {
     }
     let lab = lab(1);
     done(&lab, "host1", "start", &ours(150, ""));
-    until("master", 5 * SECOND, || lab.holders(VIP) == ["host1"]);
+    until_within("master", 5 * SECOND, || lab.holders(VIP) == ["host1"]);
     std::thread::sleep(3 * SECOND);
     assert_eq!(
         lab.holders(VIP),
@@ -437,7 +427,7 @@ fn address_of_a_frozen_speaker_expires() {
     );
     let before = Instant::now();
     shell(&lab, "host1", "kill -STOP $(pgrep -f '[a]gent vrrp speak')");
-    until("the address expires", 5 * SECOND, || {
+    until_within("the address expires", 5 * SECOND, || {
         lab.holders(VIP).is_empty()
     });
     println!("frozen: gone after {} ms", before.elapsed().as_millis());
@@ -486,7 +476,7 @@ fn moves_within_the_cluster() {
     done(&lab, "host1", "start", &slow);
     answered_by(&lab, &record, "host1", now(), "we are master");
     keepalived(&lab, "host3", &theirs(100, ""));
-    until("the attribute reports master", 5 * SECOND, || {
+    until_within("the attribute reports master", 5 * SECOND, || {
         std::fs::read_to_string(tools.join("vrrp-gw@host1")).is_ok_and(|word| word == "master\n")
     });
     std::thread::sleep(4 * SECOND);
@@ -557,7 +547,7 @@ fn is_moved_by_a_cluster() {
             .crm(host, &["node", "status-attr", host, "show", "vrrp-gw"])
             .unwrap_or_default()
     };
-    until("the attribute reports master", 10 * SECOND, || {
+    until_within("the attribute reports master", 10 * SECOND, || {
         attribute(&first).contains("master")
     });
     std::thread::sleep(4 * SECOND);
@@ -566,7 +556,7 @@ fn is_moved_by_a_cluster() {
     cluster
         .crm_on_any_host(&["resource", "move", "gw", second])
         .unwrap();
-    until("the speaker has moved", 20 * SECOND, || {
+    until_within("the speaker has moved", 20 * SECOND, || {
         prober.active().as_deref() == Some(second) && lab.holders(VIP) == [second]
     });
     let silence = prober
@@ -580,7 +570,7 @@ fn is_moved_by_a_cluster() {
         "the external router must not take over"
     );
     assert_eq!(lab.overlap_us(VIP), 0);
-    until("the attribute has moved, too", 10 * SECOND, || {
+    until_within("the attribute has moved, too", 10 * SECOND, || {
         attribute(second).contains("master") && !attribute(&first).contains("master")
     });
 }

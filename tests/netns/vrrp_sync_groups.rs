@@ -8,7 +8,8 @@ use systole_lab::cluster::Cluster;
 use systole_lab::lab::{CLIENT, Lab, Output};
 
 use crate::cluster::lab_of;
-use crate::vrrp::{agent, has_partner, keepalived, shell, until};
+use crate::vrrp::{agent, has_partner, keepalived, shell};
+use crate::wait::until_within;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -55,7 +56,7 @@ fn good(output: &Output) -> String {
 
 fn both_at(lab: &Lab, host: &str, what: &str) {
     let mut last = None;
-    until(what, 10 * SECOND, || {
+    until_within(what, 10 * SECOND, || {
         let holders = [lab.holders(IN), lab.holders(OUT)];
         if last.replace(holders.clone()).as_ref() != Some(&holders) {
             println!("{what}: held by {holders:?}");
@@ -169,7 +170,7 @@ fn cluster_moves_the_whole_group() {
     words.extend(files.iter().map(String::as_str));
     cluster.crm("host1", &words).unwrap();
 
-    until("a host holds both addresses", 20 * SECOND, || {
+    until_within("a host holds both addresses", 20 * SECOND, || {
         lab.holders(IN).len() == 1 && lab.holders(IN) == lab.holders(OUT)
     });
     let first = lab.holders(IN).remove(0);
@@ -186,14 +187,14 @@ fn cluster_moves_the_whole_group() {
     // An external router with a higher priority takes both addresses. When it stops, the cluster
     // takes them back.
     let outsider = keepalived(&lab, CLIENT, &router(200));
-    until("the cluster holds no address", 15 * SECOND, || {
+    until_within("the cluster holds no address", 15 * SECOND, || {
         lab.holders(IN).is_empty() && lab.holders(OUT).is_empty()
     });
     lab.signal(&outsider, rustix::process::Signal::TERM)
         .unwrap();
     both_at(&lab, &others[0], "the external router has stopped");
     lab.crash(&others[0]).unwrap();
-    until("another host holds both addresses", 20 * SECOND, || {
+    until_within("another host holds both addresses", 20 * SECOND, || {
         [&first, &others[1]]
             .iter()
             .any(|host| lab.holders(IN) == [host.as_str()] && lab.holders(OUT) == [host.as_str()])
@@ -221,7 +222,7 @@ fn no_accept_addresses_still_route_traffic() {
     );
     shell(&lab, CLIENT, &format!("ip route add 198.51.100.1 via {IN}"));
     good(&agent(&lab, "host1", "start", "gw", &ours(false)));
-    until("master", 5 * SECOND, || lab.holders(IN) == ["host1"]);
+    until_within("master", 5 * SECOND, || lab.holders(IN) == ["host1"]);
     assert!(
         answers("198.51.100.1"),
         "traffic must be routed through the address"
@@ -273,7 +274,7 @@ fn two_interfaces_share_a_vrid() {
     start("start", "in");
     start("start", "out");
     let master = || lab.holders(IN) == ["host1"] && lab.holders(OUT) == ["host1"];
-    until("both are master", 8 * SECOND, master);
+    until_within("both are master", 8 * SECOND, master);
     assert_eq!(links(), both);
     // Stop the first speaker, then kill and restart the second. The second must still find its own
     // interface.
@@ -282,7 +283,7 @@ fn two_interfaces_share_a_vrid() {
     start("start", "out");
     assert_eq!(links(), both[..1]);
     start("start", "in");
-    until("both are master again", 8 * SECOND, master);
+    until_within("both are master again", 8 * SECOND, master);
     assert_eq!(links(), both);
     start("stop", "in");
     start("stop", "out");
@@ -329,7 +330,7 @@ fn notify_scripts_run_on_the_affected_node() {
         assert!(done.is_ok(), "{}, not {words}: {done:?}", told(host));
     };
     let holder = || lab.holders(IN).first().cloned();
-    until("a host is master", 20 * SECOND, || holder().is_some());
+    until_within("a host is master", 20 * SECOND, || holder().is_some());
     let first = holder().unwrap();
     let second = if first == "host2" { "host3" } else { "host2" };
     hears(&first, "BACKUP came MASTER");

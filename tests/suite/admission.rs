@@ -1,6 +1,6 @@
 //! Requests that a running cluster rewrites or rejects before they are committed.
 
-use crate::fencing_live::Cluster;
+use crate::loopback::Cluster;
 
 // rules/cluster §8.6
 #[test]
@@ -111,7 +111,7 @@ fn an_overlong_colocation_chain_is_rejected_by_every_tool() {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the test runs a tool on a file")]
 fn a_write_whose_result_cannot_be_read_back_is_rejected() {
-    let node = crate::one_node::Node::start();
+    let node = crate::loopback::Node::start();
     node.ok("crm -F configure primitive app ocf:systole:Dummy");
     let rules: String = (0..124)
         .map(|n| format!(r#"<rule id="r{n}" score="1">"#))
@@ -132,7 +132,7 @@ fn a_write_whose_result_cannot_be_read_back_is_rejected() {
         (["-M", "--scope=status", "-X", &wide], "attributes"),
     ] {
         let live = node.run(&[&["cibadmin"][..], &args].concat());
-        let mut on_file = std::process::Command::new(crate::one_node::SYSTOLE);
+        let mut on_file = std::process::Command::new(crate::loopback::SYSTOLE);
         let on_file = on_file.arg("cibadmin").args(args).env("CIB_file", &file);
         for output in [live, on_file.output().expect("the program starts")] {
             let text = String::from_utf8_lossy(&output.stderr);

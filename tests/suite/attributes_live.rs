@@ -7,7 +7,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::one_node::Node;
+use crate::loopback::Node;
+use crate::wait::{until, until_within};
 
 #[test]
 fn attributes_support_dampening_private_increments_and_patterns() {
@@ -42,9 +43,13 @@ fn attributes_support_dampening_private_increments_and_patterns() {
         .env("SYSTOLE_DIR", node.home())
         .status();
     assert!(done.expect("sh starts").success());
-    eventually(|| in_cib("last").as_deref() == Some("two=2"));
-    eventually(|| in_cib("first").as_deref() == Some("1"));
-    eventually(|| in_cib("gone").is_none());
+    until("the last value", || {
+        in_cib("last").as_deref() == Some("two=2")
+    });
+    until("the first value", || {
+        in_cib("first").as_deref() == Some("1")
+    });
+    until("the deletion", || in_cib("gone").is_none());
 
     // With dampening, the value can be queried immediately and reaches the CIB later.
     let begun = Instant::now();
@@ -58,13 +63,7 @@ fn attributes_support_dampening_private_increments_and_patterns() {
     if begun.elapsed() < Duration::from_secs(3) {
         assert_eq!(early, None);
     }
-    while in_cib("damp").is_none() {
-        assert!(
-            begun.elapsed() < Duration::from_secs(20),
-            "the dampened value was never written"
-        );
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    until("the dampened value", || in_cib("damp"));
     assert!(begun.elapsed() >= Duration::from_secs(3));
     assert_eq!(in_cib("damp").as_deref(), Some("2"));
 
@@ -72,10 +71,12 @@ fn attributes_support_dampening_private_increments_and_patterns() {
     updater("-n long -d 1h -U 1");
     assert_eq!(in_cib("long"), None);
     updater("-R");
-    eventually(|| in_cib("long").as_deref() == Some("1"));
+    until("the refresh", || in_cib("long").as_deref() == Some("1"));
     updater("-n long -U 2");
     updater("-n long -Y -d 0");
-    eventually(|| in_cib("long").as_deref() == Some("2"));
+    until("the new dampening", || {
+        in_cib("long").as_deref() == Some("2")
+    });
     let (code, said) = node.refused("attrd_updater -n nothing -Y -d 5");
     assert_eq!(code, 105);
     assert!(said.contains("Attribute nothing does not exist"), "{said}");
@@ -120,14 +121,6 @@ fn attributes_support_dampening_private_increments_and_patterns() {
     updater("-n fail-count-x#start_0 -U value++");
     updater("-n fail-count-x#start_0 -U value++");
     assert!(updater("-n fail-count-x#start_0 -Q").contains("value=\"2\""));
-}
-
-fn eventually(true_at_last: impl Fn() -> bool) {
-    let end = Instant::now() + Duration::from_secs(20);
-    while !true_at_last() {
-        assert!(Instant::now() < end, "timed out after 20 s");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }
 
 /// A typical alert script, which appends each event to its recipient file.
@@ -176,13 +169,18 @@ fn alert_script_receives_start_and_selected_attribute() {
         let text = std::fs::read_to_string(&heard).unwrap_or_default();
         text.lines().any(|l| l == line)
     };
-    eventually(|| says("resource n1 d start 0 0 OK red"));
-    eventually(|| says("attribute n1 ping    5 "));
+    let before_the_kill = Duration::from_secs(20);
+    until_within("the resource alert", before_the_kill, || {
+        says("resource n1 d start 0 0 OK red")
+    });
+    until_within("the attribute alert", before_the_kill, || {
+        says("attribute n1 ping    5 ")
+    });
     // No alert for the probe with the expected result, or for the attribute that was not selected.
     let text = std::fs::read_to_string(&heard).expect("the alert agent wrote its file");
     assert!(!text.contains(" d monitor 7"), "{text}");
     assert!(!text.contains("pong"), "{text}");
-    eventually(|| {
+    until("the line in the file", || {
         let text = std::fs::read_to_string(&lines).unwrap_or_default();
         text.contains(" resource d: start on n1: OK\n")
     });
@@ -209,7 +207,7 @@ fn cleanup_of_one_operation_keeps_other_fail_counts() {
     node.ok("crm_resource --cleanup -r one -n monitor -I 10s");
     assert_eq!(node.ok("crm_failcount -G -q -r one"), "3\n");
     // The deleted history is rebuilt by a probe.
-    eventually(|| {
+    until("the monitor", || {
         node.ok("cibadmin --query --scope status")
             .contains("one_monitor_10000")
     });

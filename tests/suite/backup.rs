@@ -3,8 +3,7 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::fencing_live::Cluster;
-use crate::one_node::{Node, free_address};
+use crate::loopback::{Cluster, Node, free_address};
 
 const MANUAL: &str = include_str!("../../docs/administration.md");
 
@@ -95,10 +94,7 @@ fn history_of_a_released_backup_is_restored() {
         if !file.exists() {
             continue; // The first two releases had no backups.
         }
-        let mut cluster = Cluster {
-            dir: tempfile::tempdir().expect("a temporary directory"),
-            daemons: Vec::new(),
-        };
+        let mut cluster = Cluster::empty();
         let init = format!("init --name n1 --address {}", free_address());
         cluster.say(1, &format!("{init} --history {}", file.display()));
         cluster.daemon(1);

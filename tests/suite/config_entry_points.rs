@@ -9,7 +9,7 @@
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use crate::one_node::{Node, SYSTOLE};
+use crate::loopback::{Node, SYSTOLE};
 
 /// Returns a CIB in an old schema. Its `admin_epoch` grows with `number`, the index of the entry
 /// point, so that it replaces earlier CIBs. `operation` holds the monitor's attributes.

@@ -6,9 +6,10 @@
 )]
 
 use std::os::unix::fs::PermissionsExt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::one_node::{self, Node};
+use crate::loopback::{self, Node};
+use crate::wait::{TIMEOUT, until, within};
 
 #[test]
 fn shell_commands_take_effect_in_the_cluster() {
@@ -234,11 +235,7 @@ fn daemonized_crm_mon_detaches_and_updates_its_output_file() {
     let shows = |text: &str| std::fs::read_to_string(&page).is_ok_and(|page| page.contains(text));
     assert!(shows("<pacemaker-result") && !shows("id=\"late\""));
     node.ok("crm -F configure primitive late ocf:systole:Dummy");
-    let end = Instant::now() + Duration::from_secs(20);
-    while !shows("id=\"late\"") {
-        assert!(Instant::now() < end, "the output file was not updated");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    until("an update of the output file", || shows("id=\"late\""));
     let pid = rustix::process::Pid::from_raw(pid).expect("a process");
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("the signal is sent");
     let (code, told) = node.refused("crm_mon -d --output-to=/nothing/there/page");
@@ -259,20 +256,11 @@ fn transitions_are_archived_explained_and_replayed() {
         serde_json::from_str(&text).expect("JSON")
     };
     let started = |line: &serde_json::Value| line["summary"].to_string().contains("Start d (n1)");
-    let end = Instant::now() + Duration::from_secs(10);
     // The input is archived concurrently with the transition, not before it.
-    let line = loop {
-        if node.run(&["crm", "history"]).status.success()
-            && let Some(line) = history().into_iter().find(started)
-        {
-            break line;
-        }
-        assert!(
-            Instant::now() < end,
-            "the scheduler input that started d was not archived"
-        );
-        std::thread::sleep(Duration::from_millis(50));
-    };
+    let line = until("the scheduler input that started d", || {
+        let has_history = node.run(&["crm", "history"]).status.success();
+        has_history.then(history)?.into_iter().find(started)
+    });
     let name = line["input"].as_str().expect("a name");
     let told = node.ok(&format!("crm explain --transition {name}"));
     assert!(told.contains("Start d (n1)"), "{told}");
@@ -325,12 +313,12 @@ fn memory_kib(pid: rustix::process::Pid, what: &str) -> u64 {
 #[test]
 fn surplus_guard_exits_and_the_active_one_stays() {
     let node = Node::start();
-    let before = one_node::guards_of(&node.home());
+    let before = loopback::guards_of(&node.home());
     let mut surplus = std::process::Command::new("timeout");
     surplus.args(["30", env!("CARGO_BIN_EXE_systole"), "guard", "--dir"]);
     let status = surplus.arg(node.home()).status().expect("it starts");
     assert!(status.success(), "it waited for the next restart: {status}");
-    let after = one_node::guards_of(&node.home());
+    let after = loopback::guards_of(&node.home());
     assert!(before.iter().any(|it| after.contains(it)));
 }
 
@@ -344,7 +332,7 @@ fn guard_with_watchdog_locks_its_code_in_memory_and_little_else() {
     let dog = dir.path().join("dog");
     std::fs::write(&dog, "").expect("writable");
     let node = Node::start_with(&format!("\n[watchdog]\ndevice = {dog:?}\n"));
-    let guards = one_node::guards_of(&node.home());
+    let guards = loopback::guards_of(&node.home());
     let [guard] = guards[..] else {
         panic!("expected one guard, found {guards:?}")
     };
@@ -353,10 +341,7 @@ fn guard_with_watchdog_locks_its_code_in_memory_and_little_else() {
         memory_kib(guard, "VmLck") >= program,
         "the guard's binary must be locked in memory"
     );
-    let end = Instant::now() + Duration::from_secs(10);
-    while memory_kib(guard, "VmRSS") < program && Instant::now() < end {
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    within(TIMEOUT, || memory_kib(guard, "VmRSS") >= program);
     let resident = memory_kib(guard, "VmRSS");
     assert!(
         resident >= program,
@@ -392,17 +377,15 @@ fn exit_reason_with_colour_codes_is_recorded_and_daemon_restarts() {
 
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm configure primitive c ocf:test:colours");
-    let end = Instant::now() + Duration::from_secs(60);
-    while !node.ok("crm_mon -1").contains("connection refused") {
-        assert!(Instant::now() < end, "the failure was never recorded");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    until("the failure", || {
+        node.ok("crm_mon -1").contains("connection refused")
+    });
 
     node.daemon.kill().expect("the signal is sent");
     node.daemon
         .wait()
         .expect("waiting for the process succeeds");
-    node.daemon = one_node::spawn(&node.home());
+    node.daemon = loopback::spawn(&node.home());
     node.wait_until_ready();
     assert!(node.ok("crm configure show").contains("primitive c "));
     // The fail count survives the restart, so the start is not retried.

@@ -7,9 +7,9 @@
 
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
-use crate::one_node::{self, Node, SYSTOLE};
+use crate::loopback::{self, Node, SYSTOLE};
+use crate::wait::until;
 
 impl Node {
     /// Kills the daemon, simulating a machine crash.
@@ -30,7 +30,7 @@ impl Node {
                 .wait()
                 .expect("waiting for the process succeeds");
         }
-        self.daemon = one_node::spawn(&self.home());
+        self.daemon = loopback::spawn(&self.home());
         self.wait_until_ready();
     }
 
@@ -87,18 +87,6 @@ impl Asked {
         said.push_str(&String::from_utf8_lossy(&ended.stdout));
         said.push_str(&String::from_utf8_lossy(&ended.stderr));
         (ended.status.code().expect("not killed"), said)
-    }
-}
-
-/// Waits until a condition holds.
-fn until(what: &str, mut so: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(20);
-    while !so() {
-        assert!(
-            Instant::now() < end,
-            "timed out after 20 s waiting for: {what}"
-        );
-        std::thread::sleep(Duration::from_millis(100));
     }
 }
 

@@ -8,19 +8,11 @@
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::one_node::{Node, SYSTOLE, spawn};
-
-fn wait(what: &str, mut condition: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while !condition() {
-        assert!(Instant::now() < end, "timed out until {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
+use crate::loopback::{Node, SYSTOLE, spawn};
+use crate::wait::until;
 
 fn kill(node: &mut Node) {
     node.daemon.kill().expect("the daemon runs");
@@ -32,7 +24,7 @@ fn request_reload(node: &Node) {
 }
 
 fn await_reload(node: &mut Node) {
-    wait("the daemon exits", || {
+    until("the daemon exits", || {
         node.daemon
             .try_wait()
             .expect("the daemon is a child process")
@@ -51,7 +43,7 @@ fn await_reload(node: &mut Node) {
 fn invalid_settings_refuse_a_reload_and_survive_a_crash() {
     let mut node = Node::start();
     let file = node.home().join("node.toml");
-    wait("the settings are saved", || {
+    until("the settings are saved", || {
         file.with_added_extension("good").exists()
     });
     let good = std::fs::read_to_string(&file).unwrap();
@@ -65,7 +57,7 @@ fn invalid_settings_refuse_a_reload_and_survive_a_crash() {
 
     let is_reported = |node: &Node| node.ok("crm status").contains("INVALID SETTINGS");
     request_reload(&node);
-    wait("the mistake is reported", || is_reported(&node));
+    until("the mistake is reported", || is_reported(&node));
     let doctor = node.run(&["crm", "doctor"]).stdout;
     assert!(String::from_utf8_lossy(&doctor).contains("/dev/unquoted"));
     assert!(node.daemon.try_wait().unwrap().is_none());
@@ -73,10 +65,10 @@ fn invalid_settings_refuse_a_reload_and_survive_a_crash() {
     kill(&mut node);
     node.daemon = spawn(&node.home());
     node.wait_until_ready();
-    wait("the next daemon reports it", || is_reported(&node));
+    until("the next daemon reports it", || is_reported(&node));
 
     std::fs::write(&file, good).unwrap();
-    wait("the report ends", || !is_reported(&node));
+    until("the report ends", || !is_reported(&node));
     request_reload(&node);
     await_reload(&mut node);
 }

@@ -15,7 +15,7 @@ use std::process::{Command, Output};
 
 use systole::xml::{self, Element, Limits, write};
 
-use crate::one_node::SYSTOLE;
+use crate::loopback::SYSTOLE;
 
 /// Text that identifies the message about an agent that is not installed.
 const NO_AGENT: &str = "there is no agent ";

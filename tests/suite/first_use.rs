@@ -5,9 +5,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::fencing_live::{Cluster, HOOK, free_addresses};
-use crate::one_node::{Node, SYSTOLE};
+use crate::fencing_live::HOOK;
+use crate::loopback::{Cluster, Node, SYSTOLE, free_addresses};
 use crate::terminal::{Person, is_there};
+use crate::wait::until;
 
 /// Returns a CIB in a schema older than 2.0, with the nodes of this or another cluster.
 fn old(nodes: &str, admin_epoch: usize) -> String {
@@ -49,31 +50,18 @@ fn imported_configuration_keeps_all_members() {
         for entry_point in entry_points {
             node.ok("crm -F -w configure erase");
             node.ok(&entry_point);
-            let end = Instant::now() + Duration::from_secs(20);
-            while node.ok("crm_resource -W -r app -Q") != "n1\n" {
-                assert!(
-                    Instant::now() < end,
-                    "nothing runs: {entry_point} with {nodes:?}"
-                );
-                std::thread::sleep(Duration::from_millis(100));
-            }
-            while node.ok("crm_node -l") != "1 n1 member\n" {
-                assert!(
-                    Instant::now() < end,
-                    "n1 is lost: {entry_point} with {nodes:?}"
-                );
-                std::thread::sleep(Duration::from_millis(100));
-            }
+            let case = format!("{entry_point} with {nodes:?}");
+            until(&format!("the start: {case}"), || {
+                node.ok("crm_resource -W -r app -Q") == "n1\n"
+            });
+            until(&format!("the membership: {case}"), || {
+                node.ok("crm_node -l") == "1 n1 member\n"
+            });
         }
         node.ok("cibadmin --erase --force");
-        let end = Instant::now() + Duration::from_secs(20);
-        while node.ok("crm_node -l") != "1 n1 member\n" {
-            assert!(
-                Instant::now() < end,
-                "n1 is lost after everything was erased"
-            );
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        until("the membership after an erase", || {
+            node.ok("crm_node -l") == "1 n1 member\n"
+        });
     }
 
     for entry_point in [

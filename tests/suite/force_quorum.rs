@@ -1,7 +1,7 @@
 //! `systole force-quorum` with another survivor that still runs resources.
 
 use crate::backup::rejected;
-use crate::fencing_live::Cluster;
+use crate::loopback::Cluster;
 
 /// Returns the nodes on which the Dummy resource has its state file.
 fn active_on(cluster: &Cluster, rsc: &str) -> Vec<usize> {

@@ -8,27 +8,20 @@
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::one_node::{self, Node, SYSTOLE};
+use crate::loopback::{self, Node, SYSTOLE};
 use crate::released::{released, unpack_program};
-
-fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(50);
-    while !condition() {
-        assert!(Instant::now() < end, "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
+use crate::wait::until;
 
 /// Shuts the daemon down, and starts `count` guards of `program` in place of its own.
 fn stop_and_leave_guards(node: &mut Node, program: &Path, count: usize) -> Vec<Child> {
     kill_process(Pid::from_child(&node.daemon), Signal::TERM).expect("the daemon runs");
     node.daemon.wait().expect("the daemon exits");
     until("its guard has exited", || {
-        one_node::guards_of(&node.home()).is_empty()
+        loopback::guards_of(&node.home()).is_empty()
     });
     let mut command = Command::new(program);
     command.args(["guard", "--dir"]).arg(node.home());
@@ -42,7 +35,7 @@ fn stop_and_leave_guards(node: &mut Node, program: &Path, count: usize) -> Vec<C
 }
 
 fn start(node: &mut Node) {
-    node.daemon = one_node::spawn(&node.home());
+    node.daemon = loopback::spawn(&node.home());
     node.wait_until_ready();
 }
 
@@ -127,7 +120,7 @@ fn upgrade_replaces_each_waiting_guard_of_an_earlier_release() {
             is_done
         });
         until("one new guard runs", || {
-            one_node::guards_of(&node.home()).len() == 1 && is_current_guard_active(&node)
+            loopback::guards_of(&node.home()).len() == 1 && is_current_guard_active(&node)
         });
     }
 }

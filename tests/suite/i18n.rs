@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::loopback::Node;
 use crate::metrics::{Web, get};
-use crate::one_node::Node;
 
 const LANGUAGES: [&str; 3] = ["en", "de", "zh-Hans"];
 /// Elements that contain user input, names, times or no readable text.

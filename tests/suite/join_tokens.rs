@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::one_node::{Node, free_address};
+use crate::loopback::{Node, free_address};
 
 fn json(text: &str) -> Value {
     serde_json::from_str(text).expect("JSON")

@@ -3,7 +3,10 @@
 
 #[path = "../support/fixtures.rs"]
 mod fixtures;
-mod one_node;
+#[path = "../support/loopback.rs"]
+mod loopback;
+#[path = "../support/wait.rs"]
+mod wait;
 
 mod admission;
 mod agents;

@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::one_node::{Node, SYSTOLE, free_address};
+use crate::loopback::{Node, SYSTOLE, free_address};
+use crate::wait::until;
 
 mod lines;
 
@@ -66,17 +67,6 @@ pub(crate) fn get(from: SocketAddr, path: &str, accept: &str) -> Option<(String,
     Some((head.to_ascii_lowercase(), body.to_owned()))
 }
 
-pub(crate) fn until<T>(what: &str, seconds: u64, mut so: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + Duration::from_secs(seconds);
-    loop {
-        if let Some(found) = so() {
-            return found;
-        }
-        assert!(Instant::now() < end, "{what} within {seconds} s");
-        std::thread::sleep(Duration::from_millis(100));
-    }
-}
-
 /// A `systole web` process for a node.
 pub(crate) struct Web {
     pub(crate) at: SocketAddr,
@@ -91,7 +81,7 @@ impl Web {
         // The node's agents are located through the same directory.
         command.arg(node.home()).env("SYSTOLE_DIR", node.home());
         let process = Running::start(&mut command);
-        until("a response", 10, || get(at, "/", "*/*"));
+        until("a response", || get(at, "/", "*/*"));
         Self { at, process }
     }
 
@@ -182,7 +172,7 @@ fn metrics_match_ha_cluster_exporter() {
         let mut compared = 0;
         let end = Instant::now() + Duration::from_secs(30);
         while Instant::now() < end {
-            let theirs = until("the exporter", 10, || get(at, "/metrics", "*/*")).1;
+            let theirs = until("the exporter", || get(at, "/metrics", "*/*")).1;
             (compared, missing) = missing_in(&web.fresh(), &theirs);
             if missing.is_empty() && compared > 60 {
                 break;
@@ -322,7 +312,7 @@ fn prometheus_scrapes_metrics_and_evaluates_every_dashboard_panel() {
     let ask = |path: &str| -> Option<serde_json::Value> {
         serde_json::from_str(&get(at, path, "*/*")?.1).ok()
     };
-    until("a good scrape", 60, || {
+    until("a good scrape", || {
         let targets = ask("/api/v1/targets")?;
         let target = &targets["data"]["activeTargets"][0];
         let error = target["lastError"].as_str()?;
@@ -392,8 +382,8 @@ fn frozen_or_dead_daemon_is_reported_promptly() {
         .expect("waiting for the process succeeds");
     std::thread::sleep(Duration::from_millis(1_050));
     quickly("gone");
-    node.daemon = crate::one_node::spawn(&node.home());
-    until("metrics of the next daemon", 30, || {
+    node.daemon = crate::loopback::spawn(&node.home());
+    until("metrics of the next daemon", || {
         web.fresh().contains("\nsystole_up 1\n").then_some(())
     });
 }

@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::one_node::SYSTOLE;
+use crate::loopback::SYSTOLE;
 
 const TESTER: &str = "/usr/sbin/ocf-tester";
 

@@ -11,7 +11,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use crate::one_node::{Node, SYSTOLE};
+use crate::loopback::{Node, SYSTOLE};
 
 /// The user `nobody`, whose group is configured as the test node's admin group.
 const NOBODY: u32 = 65534;

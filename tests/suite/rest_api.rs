@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::metrics::{Web, until};
-use crate::one_node::Node;
+use crate::loopback::Node;
+use crate::metrics::Web;
+use crate::wait::until;
 
 mod generated_client;
 mod remote;
@@ -396,14 +397,14 @@ fn commit_requires_the_previewed_plan_to_be_current() {
     assert_eq!(post(&web, "/resources/one/stop", &stop).status, 200);
     assert!(get(&web, "/trial")["trial"]["until"].is_string());
     assert_eq!(post(&web, "/trial/confirm", &json!({})).status, 200);
-    until("a stop", 10, || {
+    until("a stop", || {
         (get(&web, "/resources/one")["active"] == false).then_some(())
     });
     let told = post(&web, "/resources/one/start", &json!({"dry_run": true})).json();
     assert_eq!(told["command"], "crm resource start one");
     assert_eq!(get(&web, "/resources/one")["target_role"], "Stopped");
     assert_eq!(post(&web, "/resources/one/start", &json!({})).status, 200);
-    until("a start", 10, || {
+    until("a start", || {
         (get(&web, "/resources/one")["active"] == true).then_some(())
     });
     assert_eq!(post(&web, "/resources/one/restart", &json!({})).status, 200);

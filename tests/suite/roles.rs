@@ -1,7 +1,7 @@
 //! `crm cluster role` turns running nodes into witnesses and back.
 
 use crate::backup::rejected;
-use crate::fencing_live::{Cluster, free_addresses};
+use crate::loopback::{Cluster, free_addresses};
 
 /// Returns the nodes on which the resource has its state file.
 fn active_on(cluster: &Cluster) -> Vec<usize> {

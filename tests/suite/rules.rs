@@ -30,7 +30,7 @@ use std::process::Command;
 use std::sync::Mutex;
 
 use crate::doc_links::{files_below, rules_in};
-use crate::one_node::SYSTOLE;
+use crate::loopback::SYSTOLE;
 
 /// Shell functions that cases can use in addition to the tools.
 const WORDS: &str = r#"

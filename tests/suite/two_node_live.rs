@@ -1,7 +1,8 @@
 //! Enabling two-node mode, against real daemons on loopback.
 
 use crate::backup::rejected;
-use crate::fencing_live::{Cluster, HOOK};
+use crate::fencing_live::HOOK;
+use crate::loopback::Cluster;
 
 #[test]
 fn write_succeeds_right_after_two_node_mode_is_enabled() {

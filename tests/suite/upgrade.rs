@@ -19,9 +19,8 @@ use systole::xml::write::pretty;
 use systole_cluster::raft::{Level, Member, Raft, State, Transport, TransportError};
 use systole_cluster::rpc::{NodeConfig, Paths};
 
-use super::fencing_live::free_addresses;
-use super::one_node::{SYSTOLE, guards_of};
 use super::released::{released, unpack_program};
+use crate::loopback::{SYSTOLE, free_addresses, guards_of};
 
 /// The level of a fully upgraded cluster.
 const OURS: u64 = Level::MAX_SUPPORTED.0 as u64;

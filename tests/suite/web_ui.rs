@@ -14,8 +14,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::metrics::{Running, Web, get, program, until};
-use crate::one_node::{Node, free_address};
+use crate::loopback::{Node, free_address};
+use crate::metrics::{Running, Web, get, program};
+use crate::wait::until;
 
 /// UID of an unprivileged user.
 const NOBODY: u32 = 65534;
@@ -225,7 +226,7 @@ impl Browser {
         let profile = tempfile::tempdir().expect("a temporary directory");
         let driver = Running::start(Command::new(driver).arg(format!("--port={}", at.port())));
         let status = format!("GET /status HTTP/1.1\r\nHost: {at}\r\n\r\n");
-        until("the driver", 20, || asked(at, &status));
+        until("the driver", || asked(at, &status));
         let mut flags = vec![
             "--headless".to_owned(),
             "--disable-gpu".to_owned(),

@@ -239,16 +239,7 @@ impl Stage<'_> {
 
     /// Polls until a condition holds. Returns `false` on timeout.
     pub(crate) fn until(&self, limit: Duration, is_so: impl Fn() -> bool) -> bool {
-        let end = Instant::now() + limit;
-        loop {
-            if is_so() {
-                return true;
-            }
-            if Instant::now() > end {
-                return false;
-            }
-            thread::sleep(Duration::from_millis(100));
-        }
+        crate::wait::within(limit, is_so).is_some()
     }
 
     /// Returns the hosts on which a resource runs, according to the cluster status.

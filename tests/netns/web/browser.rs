@@ -233,20 +233,14 @@ impl Browser {
 
     fn until(&self, css: &str, what: &str, is_so: impl Fn(&str) -> bool) -> Duration {
         let begin = Instant::now();
-        loop {
-            let text = self.text(css);
-            if is_so(&text) {
-                return begin.elapsed();
-            }
-            if begin.elapsed() > 5 * PATIENCE {
-                let page = self.text("body");
-                panic!(
-                    "{}: {css}: expected {what}, found {text:?}\n{page}",
-                    self.host
-                );
-            }
-            std::thread::sleep(Duration::from_millis(20));
+        if crate::wait::within(5 * PATIENCE, || is_so(&self.text(css))).is_none() {
+            let (text, page) = (self.text(css), self.text("body"));
+            panic!(
+                "{}: {css}: expected {what}, found {text:?}\n{page}",
+                self.host
+            );
         }
+        begin.elapsed()
     }
 
     /// Takes a screenshot.

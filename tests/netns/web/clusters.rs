@@ -7,7 +7,7 @@ use systole_lab::cluster::Cluster;
 use systole_lab::lab::{Lab, LabConfig};
 
 use super::browser::Browser;
-use super::fixture::patiently;
+use crate::wait::until;
 
 const SERVICE: &str =
     "property stonith-enabled=false\nprimitive till ocf:systole:Dummy op monitor interval=10s\n";
@@ -44,7 +44,7 @@ pub(crate) fn two() {
         lab.start(host, "web", &[&program, "web"], &env).unwrap();
         // Follow the instructions that the web UI shows when no clusters are configured.
         let words = ["token", "--web", "--name", "overview", "--scope", "read"];
-        let mut token = patiently("the token", || cluster.systole(host, &words).ok());
+        let mut token = until("the token", || cluster.systole(host, &words).ok());
         token += &cluster
             .systole(host, &["token", "--web", "--authority"])
             .unwrap();
@@ -70,7 +70,7 @@ pub(crate) fn two() {
     let argv = [program.as_str(), "web", "--only-clusters", "--dir", &dir];
     lab.start("host3", "web", &argv, &[]).unwrap();
     let anna = Browser::start(&lab, "host3");
-    patiently("the web server", || anna.opens("/").then_some(()));
+    until("the web server", || anna.opens("/").then_some(()));
     anna.reads(
         "main",
         &[

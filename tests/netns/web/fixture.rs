@@ -1,7 +1,7 @@
 //! Test fixture: a three-host cluster with the web UI on each host, and browsers.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use systole_lab::cluster::{Cluster, Prober};
 use systole_lab::lab::{Lab, LabConfig};
@@ -81,18 +81,6 @@ pub(crate) fn on_empty_stage(profile: &str, play: impl FnOnce(&Stage<'_>)) {
         cluster: &cluster,
         prober: &prober,
     });
-}
-
-/// Polls until `look` returns a value.
-pub(crate) fn patiently<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + Duration::from_secs(30);
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < end, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }
 
 impl Stage<'_> {

@@ -6,7 +6,8 @@ use serde_json::json;
 use systole_lab::service;
 
 use super::browser::Browser;
-use super::fixture::{Stage, on_empty_stage, patiently};
+use super::fixture::{Stage, on_empty_stage};
+use crate::wait::until;
 
 const FLOWS: [(&str, fn(&Stage<'_>, &Browser)); 9] = [
     ("an empty cluster gets a fenced web server", web_server),
@@ -62,7 +63,7 @@ fn commit(browser: &Browser, words: &[&str]) {
             for (const box of document.querySelectorAll('[name=rail]')) box.checked = true";
         browser.run(prepare, vec![]);
         browser.press("#commit");
-        patiently("the response to the commit", || {
+        until("the response to the commit", || {
             let is_rejected = !browser.text("#rejection").is_empty();
             (is_rejected || browser.text("#plan").is_empty()).then_some(!is_rejected)
         })
@@ -77,7 +78,7 @@ fn show(stage: &Stage<'_>, id: &str) -> String {
 }
 
 fn assert_client_is_served(stage: &Stage<'_>) {
-    let page = patiently("the web server", || {
+    let page = until("the web server", || {
         service::after_fault(stage.lab, "web").ok().flatten()
     });
     assert!(
@@ -257,7 +258,7 @@ fn switchover(stage: &Stage<'_>, anna: &Browser) {
             .into_iter()
             .find(|host| line.contains(host))
     };
-    let old = patiently("a promoted instance", promoted);
+    let old = until("a promoted instance", promoted);
     let mut others = stage.lab.names();
     others.retain(|host| *host != old);
     let ban = format!("location never db-clone role=Promoted -inf: {}", others[0]);
@@ -281,7 +282,7 @@ fn switchover(stage: &Stage<'_>, anna: &Browser) {
     anna.press(&format!("#dialog input[value={}]", others[1]));
     anna.reads("#dialog #plan", &["Promote", &others[1]]);
     anna.leave_by("#dialog .do");
-    patiently("the switchover", || {
+    until("the switchover", || {
         promoted().filter(|it| *it == others[1])
     });
 

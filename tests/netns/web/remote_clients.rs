@@ -8,7 +8,8 @@ use serde_json::json;
 use systole_lab::lab::CLIENT;
 
 use super::browser::Browser;
-use super::fixture::{Stage, on_stage, patiently};
+use super::fixture::{Stage, on_stage};
+use crate::wait::until;
 
 /// UID of an existing, unprivileged user.
 const NOBODY: &str = "65534";
@@ -42,7 +43,7 @@ impl Stage<'_> {
     /// machines.
     fn token(&self, host: &str, words: &[&str]) -> String {
         let all = [&["token", "--web"], words].concat();
-        patiently("the web server", || {
+        until("the web server", || {
             let told = self.cluster.systole(host, &all).ok()?;
             let is_open = !told.contains("The web server is not responding");
             is_open.then(|| told.trim().to_owned())
@@ -189,7 +190,7 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
         return new Promise((go) => events.addEventListener('open', () => go(true)));";
     anna.run(listens, vec![]);
     stage.crm(&["resource", "meta", "shop", "set", "priority", "3"]);
-    let said = patiently("the change event", || {
+    let said = until("the change event", || {
         let said = anna.run("return said.join('\\n')", vec![]);
         let said = said.as_str()?.to_owned();
         // The first event is for the initial state, and the next one for the change.
@@ -249,7 +250,7 @@ fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     let resumes = format!("return (async () => {{ {resumes} }})()")
         .replace("arguments[0]", &before.last().unwrap().to_string());
     anna.run(&resumes, vec![]);
-    let (seen, expected) = patiently("all changes", || {
+    let (seen, expected) = until("all changes", || {
         let expected = places(jonas, "heard");
         // A resumed stream may repeat an event, but must not omit or reorder any.
         let mut seen = [before.clone(), places(anna, "later")].concat();

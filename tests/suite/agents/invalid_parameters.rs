@@ -1,7 +1,7 @@
 //! A failed stop gets its node fenced, so no mistake in a bundled agent's parameters may cause one.
 
 use super::*;
-use crate::one_node::SYSTOLE;
+use crate::loopback::SYSTOLE;
 
 type Params<'a> = &'a [(&'a str, &'a str)];
 

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::{assert_none_missing, inputs};
-use crate::one_node::Node;
+use crate::loopback::Node;
 
 /// A command of the scenario, with the path and type of each field that it printed.
 struct Step {

@@ -18,8 +18,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::{assert_none_missing, read_sources, repository, start_recorded_cluster};
+use crate::loopback::SYSTOLE;
 use crate::metrics::{Web, get};
-use crate::one_node::SYSTOLE;
 
 struct Metric<'a> {
     name: &'a str,

@@ -7,7 +7,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::one_node::Node;
+use crate::loopback::Node;
 
 mod json_output;
 mod metrics;

@@ -13,7 +13,8 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{assert_none_missing, read_sources, repository, start_recorded_cluster};
-use crate::metrics::{Web, get, until};
+use crate::metrics::{Web, get};
+use crate::wait::until;
 
 /// Whether `schema` has the nested property `path`, directly or through references, compositions
 /// and array items.
@@ -116,7 +117,7 @@ fn every_released_route_is_served() {
     for line in include_str!("routes.txt").lines() {
         let (released, path) = line.split_once(' ').expect("a status and a path");
         // Retry, because the server returns 503 while the daemon is slow to respond.
-        let status = until(&format!("a response for {path}"), 60, || {
+        let status = until(&format!("a response for {path}"), || {
             let (head, _) = get(web.at, path, "*/*")?;
             let status = head.split(' ').nth(1)?;
             (status != "503").then(|| status.to_owned())

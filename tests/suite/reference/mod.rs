@@ -10,7 +10,7 @@
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
-use crate::one_node::SYSTOLE;
+use crate::loopback::SYSTOLE;
 
 mod agents;
 mod commands;

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{get, node};
-use crate::metrics::{Web, until};
+use crate::metrics::Web;
+use crate::wait::until;
 
 /// Names a Python interpreter that has the package `openapi-python-client`. Default: `python3`.
 const INTERPRETER: &str = "SYSTOLE_OPENAPI_PYTHON";
@@ -53,7 +54,7 @@ fn generated_client_reads_the_status_and_moves_a_resource() {
         .expect("the script starts");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{errors}");
-    until("the start on n1", 20, || {
+    until("the start on n1", || {
         (get(&web, "/resources/two")["active"] == true).then_some(())
     });
 }

@@ -11,8 +11,9 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::fixtures::require;
-use crate::metrics::{Running, Web, until};
-use crate::one_node::{Node, free_address};
+use crate::loopback::{Node, free_address};
+use crate::metrics::{Running, Web};
+use crate::wait::until;
 
 const CURL: &str = "/usr/bin/curl";
 const NGINX: &str = "/usr/sbin/nginx";
@@ -45,7 +46,7 @@ impl Server {
             &server.node.ok("token --web --authority"),
             0o644,
         );
-        until("the TLS listener", 30, || {
+        until("the TLS listener", || {
             (server.get("/api/v1/health", &[]).0 == 200).then_some(())
         });
         Some(server)
@@ -153,7 +154,7 @@ fn token_is_named_in_the_history_and_its_revocation_closes_streams() {
         .args(["-N", "-o", &events])
         .spawn()
         .expect("curl starts");
-    until("the first event", 20, || {
+    until("the first event", || {
         std::fs::read_to_string(&events)
             .ok()
             .filter(|text| text.contains("event: status"))
@@ -165,7 +166,7 @@ fn token_is_named_in_the_history_and_its_revocation_closes_streams() {
         "the server must close the stream before curl times out: {exit}"
     );
 
-    let (_, limited) = until("the limit for failed logins", 30, || {
+    let (_, limited) = until("the limit for failed logins", || {
         Some(server.get("/api/v1/status", &[&bearer])).filter(|response| response.0 == 429)
     });
     assert!(
@@ -310,9 +311,7 @@ fn nginx_example_from_the_manual_authenticates_users() {
     let request = |path: &str, headers: &[&str], more: &[&str]| {
         send(server.curl(proxy, path, headers).args(more))
     };
-    until("nginx", 20, || {
-        (request("/", &[], &[]).0 == 401).then_some(())
-    });
+    until("nginx", || (request("/", &[], &[]).0 == 401).then_some(()));
 
     let login = ["-u", "anna:sesame"];
     let (status, page) = request("/", &["X-Systole-User: jonas"], &login);
