@@ -18,7 +18,7 @@ pub mod cli {
 
 /// The admin protocol: the requests that a node's daemon accepts on its socket, and its responses.
 pub mod rpc {
-    pub use systole_cluster::rpc::{
+    pub use systole_protocol::rpc::{
         AdminCall, AdminRequest, AdminResponse, CertificateSummary, ChangeNotice, Client,
         ClusterStatus, Error, PathState, PathStatus, Paths, Question, UnconfirmedChangeInfo,
         call_all_blocking, call_blocking,

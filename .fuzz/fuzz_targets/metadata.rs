@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use systole_cluster::executor::agent::{metadata, ocf};
+use systole_protocol::executor::agent::{metadata, ocf};
 
 fuzz_target!(|output: &str| {
     let _ = metadata::parse(output);

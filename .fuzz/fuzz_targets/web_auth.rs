@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use systole_cluster::rpc::{LoginCodeStore, TokenSigner, matches_host};
+use systole_protocol::rpc::{LoginCodeStore, TokenSigner, matches_host};
 use systole_web::remote_access::parse;
 
 fuzz_target!(|text: &str| {

@@ -5,11 +5,11 @@
 //! Outputs: atomic `cib::Command`s, and reports.
 //! Side effects: the local socket, files named by the user, the terminal.
 
-use systole_cluster::{
-    agents, attributes, coordinator, executor, fencer, node, presence, raft, rpc,
-};
 use systole_core::{cib, graph, language, policy, simulate, terms, xml};
 use systole_host::{balance, clock, vrrp};
+use systole_protocol::{
+    agents, attributes, coordinator, executor, fencer, node, presence, raft, rpc,
+};
 
 pub mod access;
 mod agent_paths;

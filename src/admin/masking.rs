@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::agent_paths::agent_search_paths;
 use crate::clock::Mono;
-use crate::executor::{agent::metadata, driver::metadata_text};
+use crate::executor::{agent::metadata, metadata_text};
 use crate::language::SecretMasker;
 use crate::terms::{AgentName, Standard};
 use crate::xml::Element;

@@ -10,9 +10,9 @@ use systole_admin::{
     access, analysis, api_version, bootstrap, change, completion, corosync_conf, decode, duration,
     failure, ops, out, reports, scheduler_inputs, show, terminal, waiting,
 };
-use systole_cluster::{attributes, fencer, raft, rpc};
 use systole_core::{cib, graph, language, policy, simulate, terms, xml};
 use systole_host::{balance, blocks, clock, process};
+use systole_protocol::{attributes, fencer, raft, rpc};
 
 pub mod args;
 pub mod cmd;

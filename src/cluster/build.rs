@@ -1,4 +1,5 @@
-//! Compiles `proto/` with protox, so that no protoc is needed.
+//! Compiles the messages in `proto/` with protox, so that no protoc is needed. `systole-protocol`
+//! compiles the services.
 
 const PROTO: &str = "../../proto";
 
@@ -10,13 +11,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         if path
             .extension()
             .is_some_and(|extension| extension == "proto")
+            && !path.ends_with("systole.proto")
         {
             files.push(path);
         }
     }
     files.sort();
-    tonic_prost_build::configure()
-        .bytes(".systole.v1.Frame.data")
-        .compile_fds(protox::compile(files, [PROTO])?)?;
+    tonic_prost_build::configure().compile_fds(protox::compile(files, [PROTO])?)?;
     Ok(())
 }

@@ -5,11 +5,10 @@
 
 use systole_core::{cib, graph, language, policy, seeded, terms, xml};
 use systole_host::{clock, counts, files, process};
+pub use systole_protocol::{agents, degradation, sbd};
 
 mod progress_wire;
 pub mod wire;
-
-pub mod sbd;
 
 mod link;
 
@@ -19,8 +18,6 @@ pub mod raft;
 
 mod op_digest;
 
-pub mod degradation;
-
 pub mod coordinator;
 pub mod presence;
 
@@ -28,8 +25,6 @@ pub mod alerts;
 pub mod attributes;
 pub mod executor;
 pub mod fencer;
-
-pub mod agents;
 
 pub mod node;
 

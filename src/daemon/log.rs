@@ -161,7 +161,7 @@ fn with_crate_targets(filter: &str) -> String {
             "cli" => format!("systole_cli{rest},systole_admin{rest}"),
             "daemon" | "web" => format!("systole_{module}{rest}"),
             "demo" => format!("systole_lab{rest}"),
-            _ => format!("systole_cluster::{path},systole_host::{path}"),
+            _ => format!("systole_cluster::{path},systole_protocol::{path},systole_host::{path}"),
         });
     }
     directives.join(",")

@@ -148,7 +148,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let peers = Peers::new(keys.clone());
     let raft_config = raft::Config {
         timing: timing.raft,
-        ..config.raft(&paths)
+        ..rpc::raft_config(&config, &paths)
     };
     let raft = Raft::start(raft_config, Arc::new(peers.clone())).await?;
     let guard_dir = runtime::guard_dir(&paths);

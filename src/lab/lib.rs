@@ -5,9 +5,9 @@
 //! Outputs: measured outages and a timeline. The end-to-end tests use the same lab.
 //! Side effects: creates namespaces, links and processes, which disappear when it exits.
 
-use systole_cluster::agents;
 use systole_core::xml;
 use systole_host::{clock, net, process};
+use systole_protocol::agents;
 
 pub mod lab;
 pub mod namespaces;

@@ -6,9 +6,9 @@
 //! Side effects: listens on its port, uses the daemon's client socket, reads this host's settings.
 //! It makes no cluster decisions.
 
-use systole_cluster::{fencer, rpc};
 use systole_core::{cib, language, terms, xml};
 use systole_host::{balance, clock, counts, process, vrrp};
+use systole_protocol::{fencer, rpc};
 
 mod allowlist;
 mod api;

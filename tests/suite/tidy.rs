@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 42] = [
+const ORDER: [&str; 43] = [
     "seeded",
     "terms",
     "xml",
@@ -37,6 +37,7 @@ const ORDER: [&str; 42] = [
     "raft",
     "op_digest",
     "degradation",
+    "node_state",
     "presence",
     "coordinator",
     "executor",
@@ -51,7 +52,7 @@ const ORDER: [&str; 42] = [
 
 /// Crates that consist of several layered components. Each of the other crates is one component, so
 /// the compiler checks its imports.
-const CRATES: [&str; 3] = ["core/", "host/", "cluster/"];
+const CRATES: [&str; 4] = ["core/", "host/", "protocol/", "cluster/"];
 
 /// Modules that never import each other; `node` and `daemon` connect them.
 const SIBLINGS: [&str; 7] = [
@@ -286,6 +287,23 @@ fn modules_import_only_earlier_modules() {
                     "src/{}:{number}: {component} imports {other}, {wrong}",
                     source.name
                 ));
+            }
+        }
+    }
+    assert_none(complaints);
+}
+
+/// An edit to Raft or to a state machine must not rebuild the tools.
+#[test]
+fn tools_do_not_depend_on_the_cluster_crate() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut complaints = Vec::new();
+    for name in ["core", "host", "protocol", "admin", "cli", "web", "lab"] {
+        let manifest = root.join(name).join("Cargo.toml");
+        let text = std::fs::read_to_string(manifest).expect("a readable manifest");
+        for other in ["systole-cluster", "systole-daemon", "openraft", "redb"] {
+            if text.contains(other) {
+                complaints.push(format!("src/{name} depends on {other}"));
             }
         }
     }

@@ -57,7 +57,11 @@ fn state_in(dir: &Path) -> Arc<State> {
     let config = NodeConfig::load(&paths).expect("the node configuration is readable");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(async {
-        let raft = Raft::start(config.raft(&paths), Arc::new(Nobody)).await;
+        let raft = Raft::start(
+            systole_cluster::rpc::raft_config(&config, &paths),
+            Arc::new(Nobody),
+        )
+        .await;
         let raft = raft.expect("the Raft store opens");
         let mut state = raft.watch();
         let founded = state.wait_for(|state| state.uuid.is_some());

@@ -1,6 +1,6 @@
 //! Degraded nodes, as status, `crm doctor` and the metrics report them.
 
-use systole_cluster::degradation::{self, Degradation};
+use systole_protocol::degradation::{self, Degradation};
 
 use crate::{cib::Cib, policy::facts::Facts};
 

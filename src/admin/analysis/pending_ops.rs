@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use systole_cluster::coordinator::{conflicts, restart_backoff};
+use systole_protocol::coordinator::{conflicts, restart_backoff};
 
 use crate::{
     cib::Cib,

@@ -1,7 +1,7 @@
 //! Determines whether quorum survives the loss of some nodes.
 
-use systole_cluster::degradation::Degradation;
-use systole_cluster::readiness::{FaultKind, recorded_faults};
+use systole_protocol::degradation::Degradation;
+use systole_protocol::readiness::{FaultKind, recorded_faults};
 
 use crate::{policy::facts::Facts, rpc::ClusterStatus};
 

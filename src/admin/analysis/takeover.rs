@@ -70,7 +70,7 @@ pub fn takeover_delays(
     let timing: Timing = timing.unwrap_or(Timing::NORMAL);
     let options =
         crate::policy::EffectiveOptions::evaluate(cib, &crate::clock::input_at(facts.now_s));
-    let loss_ms = crate::node::loss_timeout_ms(options.as_cib(), &timing);
+    let loss_ms = crate::presence::loss_timeout_ms(options.as_cib(), &timing);
     let lease_ms = timing.run_lease_ms(loss_ms) + timing.drift_ms;
     let protections = show::protections(cib, facts);
     let mut delays = BTreeMap::new();

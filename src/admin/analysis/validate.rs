@@ -734,7 +734,7 @@ fn query_metadata(search_paths: &AgentEnvironment, agent: &AgentName) -> Option<
         .build()
         .ok()?;
     let text = runtime
-        .block_on(executor::driver::metadata_text(search_paths, agent))
+        .block_on(executor::metadata_text(search_paths, agent))
         .ok()?;
     executor::agent::metadata::parse(&text).ok()
 }

@@ -1,6 +1,6 @@
 //! The mistakes in a change that only a trial shows: the nodes validate what it adds or changes.
 
-use systole_cluster::readiness::ReadinessRequest;
+use systole_protocol::readiness::ReadinessRequest;
 
 use super::plan::{GuardRail, forecast_steps};
 use crate::{

@@ -109,10 +109,7 @@ pub fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
         .enable_all()
         .build()?;
     let text = runtime
-        .block_on(executor::driver::metadata_text(
-            &agent_search_paths(),
-            &name,
-        ))
+        .block_on(executor::metadata_text(&agent_search_paths(), &name))
         .map_err(|error| {
             Failure::new(
                 CrmExit::NO_SUCH,

@@ -1,6 +1,6 @@
 //! Requests to the nodes' readiness checks.
 
-use systole_cluster::readiness::{ReadinessRequest, ReadinessResponse};
+use systole_protocol::readiness::{ReadinessRequest, ReadinessResponse};
 
 use crate::access::{Access, send_request};
 

@@ -13,7 +13,7 @@ use crate::{
     clock,
     failure::Failure,
     language::closest_match,
-    node::reports::flatten_transactions,
+    node::flatten_transactions,
     ops::{
         facts::{facts_of, require_node, require_resource},
         node::unknown_node_error,

@@ -122,8 +122,7 @@ pub fn run(
                     RunOutput::default(),
                 ),
                 false => {
-                    executor::driver::run_agent_with_output(&search_paths, call, None, None, stop)
-                        .await
+                    executor::run_agent_with_output(&search_paths, call, None, None, stop).await
                 }
             }
         };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use systole_cluster::readiness::{FaultKind, ReadinessRequest};
+use systole_protocol::readiness::{FaultKind, ReadinessRequest};
 
 use crate::failure::Failure;
 use crate::import::ImportResult;

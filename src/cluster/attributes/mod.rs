@@ -16,11 +16,9 @@ mod writer;
 pub mod driver;
 
 pub use machine::{AttributeManager, CurrentTime};
+pub use systole_protocol::attributes::NAME;
 pub use types::{
     AckMode, AttributeCell, AttributeChange, AttributeRejection, AttributeResponse,
     AttributeSelector, AttributeSettings, Effect, Event, LogicalTimestamp, Message, Request,
     Ticket, WriteId,
 };
-
-/// RPC service name for attribute requests and messages.
-pub const NAME: &str = "attributes";

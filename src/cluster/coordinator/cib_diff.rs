@@ -7,6 +7,7 @@ use crate::cib::status::attribute::FEATURE_SET;
 use crate::degradation::Degradation;
 use crate::terms::{ExecStatus, OcfExit, OpKey, TransitionKey};
 use crate::xml::Element;
+pub(super) use systole_protocol::node_state::{may_run, resources_of};
 
 /// One difference between two CIBs.
 #[derive(Debug, Clone, PartialEq)]
@@ -253,29 +254,6 @@ fn compare_resource(
             });
         }
     }
-}
-
-/// Returns a node's `lrm_resources` element.
-pub(super) fn resources_of(state: &Element) -> Option<&Element> {
-    state.child("lrm")?.child("lrm_resources")
-}
-
-/// Whether an `lrm_resource` has anything but a successful stop or a negative probe as its latest
-/// operation.
-pub(super) fn may_run(history: &Element) -> bool {
-    let call_id = |op: &&Element| op.get("call-id").and_then(|it| it.parse::<i64>().ok());
-    let ops = history
-        .children()
-        .filter(|it| it.get("interval") == Some("0"));
-    let ops = ops.filter(|it| it.get("operation") != Some("notify"));
-    // A pending operation has the call id -1.
-    let latest = ops.max_by_key(|op| call_id(op).filter(|id| *id >= 0).unwrap_or(i64::MAX));
-    latest.is_some_and(|op| {
-        !matches!(
-            (op.get("operation"), op.get("rc-code")),
-            (Some("stop"), Some("0")) | (Some("monitor"), Some("7"))
-        )
-    })
 }
 
 /// Finds elements among the children of an element in the old CIB. Changes mostly preserve the

@@ -22,13 +22,13 @@ use crate::policy::Input;
 use crate::policy::facts::{self, Facts, OnFail};
 use crate::terms::{NodeId, Verb};
 use crate::xml::{Element, digest};
+pub use systole_protocol::coordinator::containment::{Block, RECORD_TAG, blocks};
+use systole_protocol::coordinator::containment::{Reason, entries};
 
 pub use super::driver::set_votes;
 
 /// The cluster option that turns containment off.
 pub(super) const OPTION: &str = "contain-failed-stops";
-/// The tag of the record in the status section.
-pub const RECORD_TAG: &str = "containment";
 
 /// What quorum rests on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,87 +61,6 @@ impl Votes {
             set.iter().any(|id| id.to_string() == node) && set.iter().filter(stays).count() < needed
         })
     }
-}
-
-/// Why a failed stop does not get its node fenced.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reason {
-    /// The agent rejected the configuration before the resource ever ran there.
-    Configuration,
-    /// The other voters are no majority.
-    Quorum,
-    /// The resource has had a node fenced, and has not run since.
-    Repeated,
-}
-
-impl Reason {
-    const ALL: [Self; 3] = [Self::Configuration, Self::Quorum, Self::Repeated];
-
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Configuration => "configuration",
-            Self::Quorum => "quorum",
-            Self::Repeated => "repeated",
-        }
-    }
-}
-
-/// A failed stop that blocks its resource instead of having its node fenced.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Block<'a> {
-    /// The resource, as the history names it.
-    pub resource: &'a str,
-    /// The node's name.
-    pub node: &'a str,
-    reason: Reason,
-}
-
-impl<'a> Block<'a> {
-    fn read(entry: &'a Element) -> Option<Self> {
-        let reason = entry.get("reason")?;
-        Some(Self {
-            resource: entry.get("resource")?,
-            node: entry.get("node")?,
-            reason: Reason::ALL.into_iter().find(|it| it.as_str() == reason)?,
-        })
-    }
-
-    /// Says why the node is not fenced.
-    pub fn cause(&self) -> String {
-        let why = match self.reason {
-            Reason::Configuration => "the agent rejects the configuration, and it never ran there",
-            Reason::Quorum => "the cluster would lose quorum",
-            Reason::Repeated => "it has had a node fenced already, and has not run since",
-        };
-        format!(
-            "{} is not fenced for {}, because {why}",
-            self.node, self.resource
-        )
-    }
-
-    /// Says what ends the block.
-    pub fn remedy(&self) -> String {
-        let Self { resource, node, .. } = self;
-        let by_hand =
-            format!("stop {resource} on {node} by hand and run `crm resource refresh {resource}`");
-        match self.reason {
-            Reason::Configuration => format!("correct or delete {resource}"),
-            Reason::Quorum => {
-                format!("{by_hand}; otherwise {node} is fenced once quorum allows it")
-            }
-            Reason::Repeated => format!("repair the cause, then {by_hand}"),
-        }
-    }
-}
-
-/// Returns the blocks that a status section records.
-pub fn blocks(status: Option<&Element>) -> impl Iterator<Item = Block<'_>> {
-    entries(status).filter_map(Block::read)
-}
-
-fn entries(status: Option<&Element>) -> impl Iterator<Item = &Element> {
-    let record = status.and_then(|it| it.child(RECORD_TAG));
-    record.into_iter().flat_map(Element::children)
 }
 
 /// A resource's history on one node.

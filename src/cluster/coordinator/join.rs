@@ -29,6 +29,8 @@ use crate::xml::Element;
 
 use super::minority;
 use super::types::PeerLiveness;
+use systole_protocol::node_state::SBD_DISKS_ATTRIBUTE;
+pub use systole_protocol::node_state::watched_sbd_disks;
 
 /// The desired membership state of a node's `node_state`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,26 +100,6 @@ pub(super) fn is_unfenced(state: &Element) -> bool {
     let mut pairs = attributes.flat_map(Element::descendants);
     unfenced_boot.is_some() && unfenced_boot == state.get(BOOT_ID_ATTRIBUTE)
         || pairs.any(|it| it.get("name") == Some("#node-unfenced") && it.get("value") != Some("0"))
-}
-
-/// Name of the attribute that lists the shared disks on which a node watches its SBD slot.
-const SBD_DISKS_ATTRIBUTE: &str = "sbd-disks";
-
-/// Returns a node's incarnation and the shared disks on which that incarnation watches its SBD
-/// slot. Disks recorded for an earlier incarnation are ignored, because a leader of an older
-/// release does not update the attribute.
-pub fn watched_sbd_disks(state: &Element) -> Option<(u64, Disks)> {
-    let incarnation = state.get("incarnation")?;
-    let (recorded_incarnation, disks) = state
-        .get(SBD_DISKS_ATTRIBUTE)
-        .unwrap_or_default()
-        .split_once(':')
-        .unwrap_or_default();
-    let disks = match recorded_incarnation == incarnation {
-        true => disks.parse().ok()?,
-        false => Disks::NONE,
-    };
-    Some((incarnation.parse().ok()?, disks))
 }
 
 /// Returns how the loss of one node is proven. A lease proves nothing if the node did not promise

@@ -12,25 +12,21 @@
 mod abort;
 mod cib_diff;
 #[doc(hidden)]
-pub mod conflicts;
-#[doc(hidden)]
 pub mod containment;
 mod driver;
 mod join;
 mod limits;
 mod machine;
 mod minority;
-#[doc(hidden)]
-pub mod ownership;
-mod relations;
 mod remote;
-#[doc(hidden)]
-pub mod restart_backoff;
 mod types;
 mod walk;
 
 #[doc(hidden)]
 pub use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
+use systole_protocol::coordinator::relations;
+pub use systole_protocol::coordinator::{conflicts, ownership, restart_backoff};
+
 pub use abort::{Abort, Completion};
 pub use driver::{Handle, Planner, spawn};
 #[doc(hidden)]

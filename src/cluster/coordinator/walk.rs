@@ -7,6 +7,7 @@ use crate::clock::Mono;
 use crate::graph::{Action, ActionId, ActionKind, Graph, Synapse, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::Verb;
+pub(super) use systole_protocol::coordinator::actions::{has_effect, is_probe, is_stop_or_demote};
 
 /// The highest priority. After an abort with this priority, only post-notifications and the pseudo
 /// actions that lead to them still start.
@@ -391,19 +392,6 @@ pub(super) fn activates(action: &Action) -> bool {
 fn survives_abort(synapse: &Synapse, min_priority: Option<i64>) -> bool {
     min_priority.is_none_or(|min| i64::from(synapse.priority) >= min)
         || marks_completion(&synapse.action)
-}
-
-/// Whether an action is more than an ordering point.
-pub(super) fn has_effect(action: &Action) -> bool {
-    action.kind != ActionKind::Pseudo || action.is_fencing() || !action.maintenance.is_empty()
-}
-
-pub(super) fn is_probe(action: &Action) -> bool {
-    action.task == Verb::Monitor && action.interval_ms() == 0
-}
-
-pub(super) fn is_stop_or_demote(action: &Action) -> bool {
-    matches!(action.task, Task::Resource(Verb::Stop | Verb::Demote))
 }
 
 #[cfg(test)]

@@ -13,40 +13,33 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::{self, Mono};
 use crate::counts;
-use crate::language::secret::{SecretMasker, mask_values};
-use crate::process::{self, ControlGroup, secrets};
-use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Standard, Term, Verb};
+use crate::language::secret::SecretMasker;
+use crate::process::{self, ControlGroup};
+use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Term, Verb};
 
-use super::agent::find::{self, AgentLookupError};
 use super::agent::systemd::UnitAdopter;
-use super::agent::{AgentEnvironment, lsb, ocf, systemd};
-use super::agent_output::{self, AgentOutputStore, RunOutput};
+use super::agent::{AgentEnvironment, ocf, systemd};
 use super::call_ids::CallIdAllocator;
 use super::local::LocalResourceTracker;
 use super::machine::{InheritedResources, Machine, Now};
+use super::output_store::AgentOutputStore;
 use super::types::{
     DeviceTask, Effect, Event, Invocation, Metadata, OperationCommand, Outcome, Report, RunId,
 };
 
-mod agent_metadata;
-mod dispatch;
 mod failure_watch;
 mod file_version;
 mod health;
-mod invoke;
 mod journal_store;
 mod logging;
 
-pub use agent_metadata::metadata_text;
-use agent_metadata::read_metadata;
-use dispatch::AttributeReader;
 use failure_watch::FailureWatch;
 use file_version::FileVersion;
 use health::MonitorCheck;
-use invoke::run_masked;
-pub use invoke::{run_agent, run_agent_with_output};
 use journal_store::JournalStore;
-use logging::{log_failure, log_output, log_success, record_result_metrics};
+use logging::{log_failure, log_success, record_result_metrics};
+use systole_protocol::executor::{AttributeReader, read_metadata, run_masked};
+pub use systole_protocol::executor::{metadata_text, run_agent, run_agent_with_output};
 
 /// Executor configuration.
 #[derive(Debug, Clone)]

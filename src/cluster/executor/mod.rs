@@ -9,7 +9,6 @@
 
 mod types;
 
-mod agent_output;
 mod boot;
 mod containment;
 mod digests;
@@ -17,14 +16,17 @@ mod history;
 mod journal;
 mod local;
 mod machine;
+mod output_store;
 mod recurring;
 
-pub mod agent;
 mod call_ids;
 pub mod driver;
 
-pub use agent_output::{AgentOutputStore, FAILURE_OUTPUT_QUERY, FailureOutput, RunOutput};
+use systole_protocol::executor::agent_output;
+pub use systole_protocol::executor::{FAILURE_OUTPUT_QUERY, FailureOutput, RunOutput, agent};
+
 pub use machine::{Machine, Now};
+pub use output_store::AgentOutputStore;
 #[doc(hidden)]
 pub use recurring::TOLERATED_FAILURES_PARAMETER;
 pub use types::{

@@ -6,6 +6,7 @@ use crate::clock::Mono;
 use crate::terms::{ExecStatus, OcfExit, Verb};
 
 use super::types::{OperationCommand, Outcome};
+pub use systole_protocol::executor::TOLERATED_FAILURES_PARAMETER;
 
 /// One recurring operation of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,9 +26,6 @@ pub(super) struct RecurringOp {
     /// The number of runs in a row that have failed.
     failures: u32,
 }
-
-/// The monitor parameter that sets how many failures in a row are not reported.
-pub const TOLERATED_FAILURES_PARAMETER: &str = "tolerated-failures";
 
 /// The transition does not wait for an operation whose start delay is longer than this.
 /// // rules/cluster §13.2

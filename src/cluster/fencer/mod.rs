@@ -21,25 +21,22 @@ mod tool_requests;
 
 mod choose;
 mod delay;
-mod device;
 mod history;
 mod race;
-mod sbd_check;
-pub(crate) mod topology;
 mod watchdog;
 
-pub mod agent;
 pub(crate) mod device_test;
 pub mod driver;
+
+pub use systole_protocol::fencer::{NAME, SBD_AGENT, agent};
+use systole_protocol::fencer::{device, sbd_check, topology};
 
 pub use machine::Machine;
 #[doc(hidden)]
 pub use machine::log_of;
 pub use operation::{MANUAL_CONFIRMATION_DELEGATE, WATCHDOG_AGENT};
 pub(crate) use race::RaceDelay;
-pub use sbd_check::AGENT as SBD_AGENT;
 pub use step::Now;
-pub use tool_requests::NAME;
 pub use types::{
     Action, AgentRun, Capability, Command, Device, DeviceCall, DeviceQuery, DeviceRunRequest,
     DeviceVerb, Effect, Event, Failure, FenceAgentFeatures, FencerIncarnation, FencerResponse,

@@ -22,12 +22,10 @@ use super::types::{
     OpId, OperationUpdate, Outcome, PeerRequestId, PriorityDelay, Record, Request, State,
 };
 use super::watchdog::{WatchdogProgress, WatchdogWait};
+pub use systole_protocol::fencer::{MANUAL_CONFIRMATION_DELEGATE, WATCHDOG_AGENT};
 
 /// The built-in device: the node's own watchdog.
 pub(super) const WATCHDOG_DEVICE: &str = "watchdog";
-
-/// The watchdog device's agent name. No such executable exists. // rules/cluster §16.9
-pub const WATCHDOG_AGENT: &str = "fence_watchdog";
 
 /// Factor applied to peers' timeouts, in percent.
 const MARGIN_PERCENT: u64 = 120;
@@ -856,8 +854,6 @@ impl Operation {
     }
 }
 
-/// The delegate of a manually confirmed operation.
-pub const MANUAL_CONFIRMATION_DELEGATE: &str = "a human";
 const TOTAL_TIMEOUT_REASON: &str = "Fencing did not complete within a total timeout based on the configured timeout and \
                      retries for any devices attempted";
 const NO_REPLY_REASON: &str = "No capable peers replied to device query within timeout";

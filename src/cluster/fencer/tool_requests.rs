@@ -13,9 +13,6 @@ use super::types::{
     PeerRequestId, Reply, Ticket,
 };
 
-/// The query name that tools use.
-pub const NAME: &str = "fencer";
-
 /// Timeout for collecting the history from other fencers.
 const HISTORY_COLLECT_TIMEOUT_MS: u64 = 2_000;
 

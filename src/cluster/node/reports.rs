@@ -10,9 +10,10 @@ use super::claims::OwnershipClaims;
 use super::stop_rules::StopRules;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record::{self, FailCountOffsets};
-use crate::cib::{self, Cib, Command};
+use crate::cib::{Cib, Command};
 use crate::executor::{Event, Execution, Report};
 use crate::terms::{NodeId, NodeName, RscId, TransitionKey, Verb};
+pub use systole_protocol::node::flatten_transactions;
 
 /// The reports in one write.
 #[derive(Debug, Clone)]
@@ -297,17 +298,6 @@ fn to_history_record(e: &Execution) -> record::Execution {
         shutdown_lock: e.shutdown_lock,
         ignore_failure: e.ignore_failure,
     }
-}
-
-/// Flattens transactions, which cannot be nested.
-pub fn flatten_transactions(commands: Vec<Command>) -> Vec<Command> {
-    commands
-        .into_iter()
-        .flat_map(|command| match command.op {
-            cib::Op::CommitTransaction(inner) => flatten_transactions(inner),
-            _ => vec![command],
-        })
-        .collect()
 }
 
 #[cfg(test)]

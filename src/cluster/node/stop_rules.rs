@@ -13,6 +13,7 @@ use crate::policy::facts::{self, Facts, QuorumPolicy, Rsc};
 use crate::policy::{Input, RscIdx, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Verb, span};
+pub use systole_protocol::node::NEVER_CONTAINED_AGENTS;
 
 /// The meta attribute that sets how long a contained resource may take to stop cleanly before it is
 /// killed. A resource is contained if killing its cgroup stops it.
@@ -25,28 +26,6 @@ const ADDRESS_REMOVAL_MS: (u64, u64) = (140, 10);
 
 /// This many addresses of a list are removed as fast as one resource.
 const LISTED_PER_REMOVAL: usize = 20;
-
-/// Agents whose resources never count as contained, even if they leave helper processes in the
-/// resource's cgroup. The actual service is kernel state or a child of another daemon.
-pub const NEVER_CONTAINED_AGENTS: [&str; 17] = [
-    "docker",
-    "docker-compose",
-    "drbd",
-    "exportfs",
-    "Filesystem",
-    "iSCSILogicalUnit",
-    "iSCSITarget",
-    "LVM",
-    "LVM-activate",
-    "lxc",
-    "mdraid",
-    "nfsserver",
-    "podman",
-    "Raid1",
-    "VirtualDomain",
-    "Xen",
-    "ZFS",
-];
 
 /// The resources that may be running on a node. The value says whether the resource is contained,
 /// meaning that its processes are in a cgroup that can be killed.

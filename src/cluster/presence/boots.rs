@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use super::Timing;
 use super::quorum_lease::LONGEST_LEASE_MS;
-use super::timing::Timing;
 use crate::clock::Mono;
 
 /// What a voter does with a heartbeat.

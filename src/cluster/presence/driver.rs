@@ -10,6 +10,7 @@ use std::time::Duration;
 use rustls::pki_types::ServerName;
 use tokio::sync::{mpsc, watch};
 
+use super::Timing;
 use super::boots::{Admission, Boots, Heartbeat};
 use super::codec::{LeaseRequest, LeaseResponse};
 use super::lease_store::VoterRecordStore;
@@ -19,7 +20,6 @@ use super::paths::HeartbeatPaths;
 use super::progress::ProgressBoard;
 use super::quorum_lease::{VoterConfigId, VoterRecord};
 use super::tcp_probe;
-use super::timing::Timing;
 use super::types::{Effect, Event, LeaseSnapshot, QuorumHeartbeat};
 use crate::clock::Mono;
 use crate::counts;

@@ -20,12 +20,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::Timing;
 use super::incarnations::SeenIncarnations;
 use super::quorum_lease::{
     LeaseDurations, LeaseHolder, RefusalTracker, Voter, VoterConfigId, VoterRecord,
     VoterRecordTracker, majority_value,
 };
-use super::timing::Timing;
 use super::types::{Effect, Event, LeaderGrant, LeaseSnapshot, PeerState, RenewalRequest, Startup};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};

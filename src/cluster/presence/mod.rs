@@ -21,7 +21,6 @@ mod paths;
 mod progress;
 mod quorum_lease;
 mod tcp_probe;
-mod timing;
 mod types;
 
 pub use driver::{Handle, OVERLAP_MS, Settings, Tls, is_duplicate, spawn};
@@ -29,7 +28,7 @@ pub use lease_store::VoterRecordStore;
 pub use machine::{Machine, QUORUM_LEASE_LEVEL};
 pub(crate) use progress::{Progress, Report};
 pub use quorum_lease::{LONGEST_LEASE_MS, VoterConfigId, VoterRecord};
-pub use timing::Timing;
+pub use systole_protocol::presence::Timing;
 pub use types::{
     AdvertisedPolicy, Effect, Event, LeaderGrant, LeaseRefusal, LeaseSnapshot, PeerState,
     QuorumHeartbeat, RenewalRequest, VoterResponse,

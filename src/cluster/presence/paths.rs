@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
+use super::Timing;
 use super::codec::LeaseRequest;
 use super::driver::{OVERLAP_MS, Tls};
 use super::links;
-use super::timing::Timing;
 use super::types::Event;
 use crate::clock::Mono;
 use crate::link::LATE_REPLY_TIMEOUT;

@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::timing::Timing;
+use super::Timing;
 use super::types::Event;
 use crate::link;
 use crate::terms::NodeId;

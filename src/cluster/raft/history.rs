@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::changed_objects::AffectedObject;
+pub use systole_protocol::raft::HistoryEntry;
 
 /// Maximum number of changes in the history.
 const MAX_HISTORY_ENTRIES: usize = 500;
@@ -19,37 +19,6 @@ const MAX_PATCH_BYTES: usize = 64 << 10;
 const MAX_TOTAL_PATCH_BYTES: usize = 4 << 20;
 /// Maximum length of a comment; longer ones are truncated.
 const MAX_COMMENT_CHARS: usize = 500;
-
-/// One configuration change.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct HistoryEntry {
-    /// Sequence number of the change in this cluster, starting at 1.
-    pub number: u64,
-    /// Log index.
-    pub index: u64,
-    /// Unix time on the requesting node, in seconds.
-    pub time_s: i64,
-    /// The requesting node.
-    pub node: String,
-    /// The client tool.
-    pub client: String,
-    /// The user name.
-    pub user: String,
-    /// The user id reported by that node's kernel; `None` for changes made by the cluster itself.
-    #[serde(default)]
-    pub uid: Option<u32>,
-    /// The user's comment.
-    pub comment: String,
-    /// CIB version after the change, as `ADMIN_EPOCH.EPOCH.NUM_UPDATES`.
-    pub version: String,
-    /// The affected objects.
-    #[serde(default)]
-    pub objects: Vec<AffectedObject>,
-    /// The patch (`<diff>`); `None` if it is too large.
-    pub patch: Option<Arc<str>>,
-    /// `<configuration>` after the change; `None` for older entries.
-    pub configuration: Option<Arc<str>>,
-}
 
 /// The retained configuration changes, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

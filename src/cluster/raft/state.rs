@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::AffectedObject;
 use super::addresses;
-use super::changed_objects::AffectedObject;
 use super::cluster_level::{self, has_lifecycle};
 use super::confirmed_commit::{CONFIRM_TIMEOUT_RANGE_S, UnconfirmedChange};
 use super::credentials;

@@ -30,7 +30,7 @@ use super::write_order::WriteSequencer;
 use crate::clock;
 use crate::counts;
 use crate::files::{CHECKSUM_LEN, add_checksum, verify_checksum};
-use crate::terms::NodeId;
+pub use systole_protocol::raft::Identity;
 
 /// Names of the two files.
 pub(super) const DATABASE_FILE: &str = "raft.redb";
@@ -42,27 +42,6 @@ const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration
 
 /// The open database. `None` once closed, and while it is being reopened after a disk error.
 type DatabaseSlot = Arc<Mutex<Option<Arc<Database>>>>;
-
-/// Identity of a data directory. It is used to reject a directory that was copied from another node
-/// or assembled from the files of two directories.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
-    /// The cluster's UUID.
-    pub cluster: Uuid,
-    /// The node's id.
-    pub node: NodeId,
-    /// Random id chosen when the directory was created, so that a node that lost its data cannot
-    /// return with the same identity.
-    pub incarnation: Uuid,
-    /// Whether this node bootstraps the cluster, and so may start as the only voter.
-    pub founder: bool,
-}
-
-impl std::fmt::Display for Identity {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "node {} of cluster {}", self.node, self.cluster)
-    }
-}
 
 /// The contents of the store when it was opened.
 #[derive(Debug, Default)]

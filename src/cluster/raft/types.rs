@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::cib::{self, Cib, Command, Patch};
-use crate::terms::{CrmExit, NodeId, NodeName, Term};
-use crate::xml::Element;
+use crate::terms::{NodeId, NodeName, Term};
+pub use systole_protocol::raft::{Error, Member, MemberRole, Outcome, WriteResponse};
 
 /// A client's write. A retry with the same `client` and `seq` gets the same response and is not
 /// applied again.
@@ -170,121 +170,6 @@ pub enum ClusterChange {
         /// The level that each member reported.
         speaks: Vec<(NodeId, Level)>,
     },
-}
-
-/// The response to a write. It is computed when the write is applied, so it is the same on every
-/// node.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct WriteResponse {
-    /// Log index of the write.
-    pub index: u64,
-    /// Whether the write was applied or rejected.
-    pub outcome: Outcome,
-}
-
-/// Whether a write was applied or rejected.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Outcome {
-    /// Applied, with the CIB command's output, if any.
-    Done(Option<Element>),
-    /// A member was added.
-    Joined {
-        /// The new member's id.
-        id: NodeId,
-    },
-    /// Rejected by the CIB; nothing changed.
-    Failed(cib::Error),
-    /// Rejected by the cluster; nothing changed.
-    Refused {
-        /// Exit status for command-line tools.
-        exit: CrmExit,
-        /// The object, the cause and the remedy.
-        message: String,
-    },
-}
-
-impl Outcome {
-    /// Returns the exit status for command-line tools.
-    pub fn exit(&self) -> CrmExit {
-        match self {
-            Self::Done(_) | Self::Joined { .. } => CrmExit::OK,
-            Self::Failed(error) => error.exit(),
-            Self::Refused { exit, .. } => *exit,
-        }
-    }
-
-    /// Returns the error message, if the write was rejected.
-    pub fn message(&self) -> Option<String> {
-        match self {
-            Self::Done(_) | Self::Joined { .. } => None,
-            Self::Failed(error) => Some(error.to_string()),
-            Self::Refused { message, .. } => Some(message.clone()),
-        }
-    }
-}
-
-/// A member's role in the cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum MemberRole {
-    /// Votes, keeps the log, runs resources.
-    Voter,
-    /// Keeps the log and runs resources, but does not vote.
-    Learner,
-    /// Votes and keeps the log, never runs resources.
-    Witness,
-}
-
-impl MemberRole {
-    /// Returns whether this role counts toward quorum.
-    pub fn votes(self) -> bool {
-        self != Self::Learner
-    }
-
-    /// Returns whether this role may run resources.
-    pub fn runs_resources(self) -> bool {
-        self != Self::Witness
-    }
-}
-
-impl std::fmt::Display for MemberRole {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(match self {
-            Self::Voter => "voter",
-            Self::Learner => "learner",
-            Self::Witness => "witness",
-        })
-    }
-}
-
-impl std::str::FromStr for MemberRole {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "voter" => Ok(Self::Voter),
-            "learner" => Ok(Self::Learner),
-            "witness" => Ok(Self::Witness),
-            _ => Err(format!(
-                "`{text}` is not a member role: use voter, learner or witness"
-            )),
-        }
-    }
-}
-
-/// A member of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
-    /// The node id: a small number that is never reused.
-    pub id: NodeId,
-    /// The node name.
-    pub name: NodeName,
-    /// Listen addresses for peers, preferred first.
-    pub addresses: Vec<SocketAddr>,
-    /// The member's role.
-    pub role: MemberRole,
-    /// SHA-256 of the public key with which the member joined.
-    pub key: String,
 }
 
 /// Replicated information about a member's certificate.
@@ -484,80 +369,6 @@ impl Timing {
             write_deadline_ms: normal.write_deadline_ms,
         }
     }
-}
-
-/// Errors of the Raft module.
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum Error {
-    /// There is no leader; nothing was written.
-    #[error("no leader within {0} ms: a majority of the voters must be up and connected")]
-    NoLeader(u64),
-    /// The write timed out. It may have been applied, or may still be.
-    #[error(
-        "no answer within {0} ms: the write may or may not take effect; check the CIB before \
-         retrying"
-    )]
-    Unknown(u64),
-    /// The write is too large; nothing was written.
-    #[error("the write is too large: {0} bytes, the limit is {1}")]
-    TooLarge(usize, usize),
-    /// This node has no Raft data on disk.
-    #[error("this node has not joined a cluster: run `systole init` or `systole join TOKEN`")]
-    NotJoined,
-    /// The data directory belongs to another node or cluster.
-    #[error("{path} belongs to {found}, but this node is {wanted}; {cure}")]
-    Foreign {
-        /// The file.
-        path: String,
-        /// The identity in the file.
-        found: String,
-        /// The expected identity.
-        wanted: String,
-        /// The remedy.
-        cure: String,
-    },
-    /// Data on disk is corrupt.
-    #[error(
-        "{path}: {record} is damaged ({detail}); remove this node from the cluster, \
-         move its data directory aside and join again"
-    )]
-    Damaged {
-        /// The file.
-        path: String,
-        /// The corrupt record.
-        record: String,
-        /// How the corruption was detected.
-        detail: String,
-    },
-    /// Data on disk is intact, but was written by a newer release.
-    #[error(
-        "{path}: {record} was written by a newer release ({detail}): upgrade this node and keep \
-         its data, which is intact"
-    )]
-    Newer {
-        /// The file.
-        path: String,
-        /// The unreadable record.
-        record: String,
-        /// How that was detected.
-        detail: String,
-    },
-    /// A disk operation failed.
-    #[error("failed to {action} {path}: {detail}")]
-    Disk {
-        /// The operation.
-        action: &'static str,
-        /// The file.
-        path: String,
-        /// The system's error message.
-        detail: String,
-    },
-    /// Raft stopped on a fatal error.
-    #[error("raft has stopped on this node: {0}")]
-    Stopped(String),
-    /// A membership change was rejected.
-    #[error("{0}")]
-    Refused(String),
 }
 
 /// Delivers Raft messages to other nodes. Implemented by `rpc` and by tests.

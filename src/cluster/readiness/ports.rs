@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use tokio::net::UdpSocket;
 use tokio::time::{sleep, timeout};
 
-use super::record::{Fault, FaultKind};
+use super::{Fault, FaultKind};
 use crate::link::{self, ECHO_REPLY, ECHO_REQUEST, LATE_REPLY_TIMEOUT};
 use crate::raft::{Member, Raft};
 use crate::rpc::lease_address;

@@ -228,10 +228,14 @@ impl CommonAdminHandler {
             links: self.peers.path_statuses(),
             certificates: certificate_summaries(&state),
             authorities: state.authorities.len().max(1),
-            trial: state
-                .trial
-                .as_deref()
-                .map(UnconfirmedChangeInfo::from_change),
+            trial: state.trial.as_deref().map(|it| UnconfirmedChangeInfo {
+                number: it.number,
+                since_s: it.since_s,
+                until_s: it.until_s,
+                user: it.user.clone(),
+                node: it.node.clone(),
+                comment: it.comment.clone(),
+            }),
             more: serde_json::Value::Null,
         }
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::short_token::ShortCode;
+use super::ShortCode;
 use super::{AdminRequest, CommonAdminHandler, Error, JoinToken, Question, tls};
 use crate::clock;
 use crate::raft::{ClusterChange, MemberRole, Raft, State, TokenRecord};

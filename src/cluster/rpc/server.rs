@@ -21,6 +21,7 @@ use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status};
 
+use super::ListenerHandle;
 use super::join::JoinHandler;
 use super::preauth_limits::{PreauthBudget, PreauthSlots, SingleRequestPermit};
 use super::wire::Frame;
@@ -48,25 +49,6 @@ const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of recent calls kept for deduplication. A duplicate arrives within the kernel's
 /// retransmission time, which is seconds.
 const MAX_RECENT_CALLS: usize = 1024;
-
-/// A listener handle. Dropping it stops the listener.
-pub struct ListenerHandle {
-    /// The bound addresses, with their actual ports.
-    pub addresses: Vec<SocketAddr>,
-    stop: watch::Sender<bool>,
-}
-
-impl ListenerHandle {
-    pub(super) fn with_addresses(addresses: Vec<SocketAddr>, stop: watch::Sender<bool>) -> Self {
-        Self { addresses, stop }
-    }
-}
-
-impl Drop for ListenerHandle {
-    fn drop(&mut self) {
-        self.stop.send_replace(true);
-    }
-}
 
 /// Listens on the currently configured addresses. An address that cannot be bound is retried in the
 /// background, so that one missing interface does not make the node unreachable on its other
@@ -130,10 +112,7 @@ pub async fn serve(
             tracing::error!(error = %e, "the peer listener failed: {e}");
         }
     });
-    Ok(ListenerHandle {
-        addresses: bound,
-        stop,
-    })
+    Ok(ListenerHandle::with_addresses(bound, stop))
 }
 
 /// This node's listening sockets.

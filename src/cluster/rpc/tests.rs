@@ -15,7 +15,7 @@ use super::*;
 use crate::cib::{Cib, Command};
 use crate::clock;
 use crate::raft::{MemberRole, Raft, TransportError};
-use crate::terms::NodeName;
+use crate::terms::{CrmExit, NodeId, NodeName};
 use crate::xml::Element;
 
 /// A daemon with only RPC and Raft.
@@ -105,7 +105,7 @@ async fn start(dir: Arc<TempDir>, paths: Paths) -> Node {
     let config = Arc::new(NodeConfig::load(&paths).expect("written by init or join"));
     let keys = Keyring::load(&paths, config.cluster, config.node).expect("valid keys");
     let peers = Peers::new(keys.clone());
-    let raft = Raft::start(config.raft(&paths), Arc::new(peers.clone()))
+    let raft = Raft::start(super::raft_config(&config, &paths), Arc::new(peers.clone()))
         .await
         .expect("starts");
     let common = CommonAdminHandler::new(

@@ -39,7 +39,7 @@ use clap::{Parser, ValueEnum};
 use nix::mount::{MsFlags, mount};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use systole_cluster::presence::Timing;
+use systole_protocol::presence::Timing;
 
 use self::audit::AuditState;
 use self::faults::Fault;

@@ -18,7 +18,7 @@ use systole_admin::reports::transitions::{self, TransitionReport};
 use systole_admin::scheduler_inputs::{InputName, SavedInput};
 use systole_admin::show::changes::masked_diff;
 use systole_admin::show::json_fields::TimeFormat;
-use systole_cluster::raft::{AffectedObject, ObjectChangeKind};
+use systole_protocol::raft::{AffectedObject, ObjectChangeKind};
 
 /// Default number of entries returned.
 const DEFAULT_ENTRIES: u64 = 100;

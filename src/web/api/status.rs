@@ -22,7 +22,7 @@ use systole_admin::reports::status::{
     ResourceDetails, ResourceStatus, StatusReport,
 };
 use systole_admin::show::json_fields::{self, TimeFormat};
-use systole_cluster::raft;
+use systole_protocol::raft;
 
 /// Full cluster status, as printed by `crm status --json`.
 #[derive(Debug, Serialize)]

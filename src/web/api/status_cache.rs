@@ -18,7 +18,7 @@ use crate::rpc::{AdminRequest, Caller, authorise};
 use crate::subscribers::SubscriberHub;
 use systole_admin::access;
 use systole_admin::ops::config_history::fetch_entries;
-use systole_cluster::raft::HistoryEntry;
+use systole_protocol::raft::HistoryEntry;
 
 /// Debounce delay, since changes come in bursts.
 const DEBOUNCE_DELAY: Duration = Duration::from_millis(30);

@@ -18,9 +18,9 @@ use crate::cib::Cib;
 use crate::clock::{Mono, wall_ms, wall_s};
 use crate::rpc::{
     AccessGrant, AccessTokenClaims, AdminCall, AdminRequest, AdminResponse, AdminService,
-    AuthenticatedClient, BearerSecret, BootstrapParams, Caller, ChangeNotice, ListenerHandle,
-    LoginCodeStore, Paths, RedeemResult, Scope, TokenRegistry, TokenSigner, WebAuthRequest,
-    WebAuthResponse, WebCa, serve_tools,
+    AuthenticatedClient, BearerSecret, Caller, ChangeNotice, ListenerHandle, LoginCodeStore, Paths,
+    RedeemResult, Scope, TokenRegistry, TokenSigner, WebAuthRequest, WebAuthResponse, WebCa,
+    serve_tools,
 };
 use crate::serve::ConnectionAddrs;
 use crate::terms::CrmExit;
@@ -104,14 +104,12 @@ async fn csrf_probe(request: WebRequest) -> String {
 async fn set_up(settings: &str) -> Fixture {
     let dir = TempDir::new().expect("a temporary directory");
     let paths = Paths::new(Some(dir.path().join("node")));
-    let params = BootstrapParams {
-        cluster_name: "shop".into(),
-        name: "host1".into(),
-        addresses: vec!["127.0.0.1:5405".parse().expect("an address")],
-        lease_addresses: Vec::new(),
-    };
-    crate::rpc::init(&paths, params).expect("creation succeeds");
-    let text = std::fs::read_to_string(paths.config()).expect("init wrote the settings") + settings;
+    std::fs::create_dir(&paths.data).expect("writable");
+    let (cluster, incarnation) = (uuid::Uuid::new_v4(), uuid::Uuid::new_v4());
+    let text = format!(
+        "cluster_name = 'shop'\ncluster = '{cluster}'\nnode = 1\nincarnation = '{incarnation}'\n\
+         key = ''\nname = 'host1'\nrole = 'voter'\naddresses = ['127.0.0.1:5405']\n{settings}"
+    );
     std::fs::write(paths.config(), text).expect("writable");
     let secrets = paths.data.join("secrets");
     let authority = TokenRegistry::web_ca_secret(SHARED_SECRET.into(), wall_ms());

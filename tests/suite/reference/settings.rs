@@ -1,5 +1,5 @@
 //! The node settings reference, converted from `systole.toml(5)`. A unit test in
-//! `src/cluster/rpc/node.rs` checks that man page against the settings struct.
+//! `src/protocol/rpc/node.rs` checks that man page against the settings struct.
 
 use super::page::{Page, code};
 

@@ -170,7 +170,7 @@ fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
     let unkillable = primitives.filter(|rsc| {
         let agent = super::agent_file_name(rsc).unwrap_or_default();
         let kind = agent.rsplit(':').next().unwrap_or_default();
-        crate::node::stop_rules::NEVER_CONTAINED_AGENTS.contains(&kind) && !rsc.flags.removed
+        crate::node::NEVER_CONTAINED_AGENTS.contains(&kind) && !rsc.flags.removed
     });
     unkillable
         .map(|rsc| Finding {

@@ -1,6 +1,6 @@
 //! The faults that the nodes' readiness checks have recorded.
 
-use systole_cluster::readiness::FaultKind;
+use systole_protocol::readiness::FaultKind;
 
 use super::{DoctorInput, Finding, Severity};
 use crate::analysis::readiness::{FaultSummary, current_faults};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use systole_cluster::readiness::recorded_faults;
+use systole_protocol::readiness::recorded_faults;
 
 use super::converge::{PlacementMap, SimulationRun, is_orphan};
 use crate::{

@@ -1,7 +1,7 @@
 //! Brings the nodes' recorded faults into a drill.
 
-use systole_cluster::degradation::{self, Degradation};
-use systole_cluster::readiness::{FaultKind, FencingCoverage, recorded_faults};
+use systole_protocol::degradation::{self, Degradation};
+use systole_protocol::readiness::{FaultKind, FencingCoverage, recorded_faults};
 
 use crate::{
     cib::Cib,

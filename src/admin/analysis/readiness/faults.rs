@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use systole_cluster::readiness::{FaultKind, NodeFault, recorded_faults};
+use systole_protocol::readiness::{FaultKind, NodeFault, recorded_faults};
 
 use crate::cib::Cib;
 

@@ -1,6 +1,6 @@
 //! Tests of what is checked on a node, and of what a recorded fault does to the drill.
 
-use systole_cluster::readiness::{Fault, FaultKind, record_command};
+use systole_protocol::readiness::{Fault, FaultKind, record_command};
 
 use super::{Dependency, candidates, current_faults};
 use crate::analysis::explain::tests::{Cluster, NOW_S};

@@ -1,9 +1,9 @@
 //! Detects misspelt meta attributes, operation names and fencer parameters. Users, rules and agents
 //! may define their own names, so an unknown name is reported only if it is close to a known name.
 
-use systole_cluster::coordinator::restart_backoff;
-use systole_cluster::executor::TOLERATED_FAILURES_PARAMETER;
 use systole_host::health_check::{self, HealthCheck};
+use systole_protocol::coordinator::restart_backoff;
+use systole_protocol::executor::TOLERATED_FAILURES_PARAMETER;
 
 use crate::{cib::config::device, language::closest_match, ops::object::is_resource, xml::Element};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use systole_cluster::readiness::{FaultKind, recorded_faults};
+use systole_protocol::readiness::{FaultKind, recorded_faults};
 
 use super::hosts::{self, Hosts, Stack, quote};
 use super::journal::{Journal, Step};

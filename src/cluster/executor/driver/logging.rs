@@ -2,9 +2,7 @@
 
 use crate::counts;
 use crate::executor::agent_output::FailureOutput;
-use crate::executor::types::{Execution, Invocation};
-use crate::language::secret::mask_values;
-use crate::process::{self, ProcessExit};
+use crate::executor::types::Execution;
 use crate::terms::{ExecStatus, Verb};
 
 /// Logs a successful operation that has changed the resource's state.
@@ -36,28 +34,6 @@ pub(super) fn log_failure(failure: &FailureOutput) {
             "{op} on {node} failed: {how}; the agent printed:\n    {}",
             lines.join("\n    ")
         );
-    }
-}
-
-pub(super) fn log_output(call: &Invocation, output: &process::ProcessOutput, secrets: &[String]) {
-    let (resource, operation, ms) = (&call.rsc, &call.task, output.run_ms);
-    match &output.how {
-        ProcessExit::Exited(0) => tracing::debug!(%resource, %operation, ms, "agent succeeded"),
-        how => tracing::debug!(%resource, %operation, ms, ?how, "agent finished"),
-    }
-    for (stream, captured) in [("stdout", &output.stdout), ("stderr", &output.stderr)] {
-        if !captured.is_empty() {
-            let text = mask_values(&captured.text(), secrets);
-            tracing::debug!(%resource, %operation, stream, text = text.trim_end(), "agent output");
-        }
-        if captured.truncated() {
-            tracing::warn!(
-                %resource,
-                %operation,
-                stream,
-                "the {stream} of {operation} of {resource} exceeded the size limit and was truncated"
-            );
-        }
     }
 }
 

@@ -20,9 +20,7 @@ use crate::node::{claims, convert};
 use crate::presence::{self, PeerState, ShortLease, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
 use crate::{executor, fencer};
-
-/// The loss timeout if `node-loss-timeout` is unset and the timing profile is not `fast`.
-const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
+pub use systole_protocol::presence::loss_timeout_ms;
 
 /// The longest time for which changes of the ownership record are batched.
 const MAX_REPLAN_PAUSE_MS: usize = 900;
@@ -32,17 +30,6 @@ pub(super) const STOP_PLAN_WRITE_ID: WriteId = WriteId(0);
 
 /// The client name of this node's writes to the ownership record.
 const OWNERSHIP_CLIENT: &str = "executor";
-
-/// Returns how long a node may be unresponsive before it counts as lost, in milliseconds.
-#[doc(hidden)]
-pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
-    let option = options::value(cib, "node-loss-timeout");
-    let option = option.and_then(|text| crate::terms::span::parse_ms(text).ok());
-    option.unwrap_or(match *timing == Timing::FAST {
-        true => timing.suspect_ms,
-        false => DEFAULT_LOSS_TIMEOUT_MS,
-    })
-}
 
 /// Returns the option `address-lease`, limited to the profile's short lease.
 fn address_lease_ms(cib: &Cib, timing: &Timing) -> Option<u64> {

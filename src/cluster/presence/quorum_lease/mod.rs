@@ -122,7 +122,7 @@ impl LeaseDurations {
     /// The values used by every cluster.
     pub(super) const STANDARD: Self = Self {
         longest_ms: 10_000,
-        longest_recorded_ms: 601_000,
+        longest_recorded_ms: systole_protocol::presence::LONGEST_RUN_LEASE_MS,
         refusal_ms: 600,
     };
 }

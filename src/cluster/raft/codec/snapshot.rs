@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::super::changed_objects::{AffectedObject, ObjectChangeKind};
 use super::super::confirmed_commit::UnconfirmedChange;
 use super::super::dedup::{ClientResponses, Dedup};
 use super::super::history::{History, HistoryEntry};
 use super::super::snapshot::SnapshotState;
 use super::super::types::{Credential, Level};
+use super::super::{AffectedObject, ObjectChangeKind};
 use super::{
     Protobuf, decode_all, decode_element, decode_required, decode_uuid, encode_all, encode_element,
     require_field,

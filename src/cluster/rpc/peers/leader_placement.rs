@@ -18,8 +18,8 @@ use crate::clock::Mono;
 use crate::degradation::Degradation;
 use crate::presence::{self, PeerState};
 use crate::raft::{Level, Member, Raft};
-use crate::rpc::health_report::{DISK_HANGS_MS, HealthReportRequest};
 use crate::rpc::types::{PathState, PathStatus};
+use crate::rpc::{DISK_HANGS_MS, HealthReportRequest};
 use crate::terms::NodeId;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -36,8 +36,7 @@ fn only_trusted_admins_may_impersonate() {
         admin,
         own: false,
     };
-    let impersonate =
-        |caller: Caller| crate::rpc::impersonation::asserted_local_user(4711, &caller, "haclient");
+    let impersonate = |caller: Caller| crate::rpc::asserted_local_user(4711, &caller, "haclient");
     assert_eq!(
         impersonate(caller_named(0, "root", true))
             .expect("root may")

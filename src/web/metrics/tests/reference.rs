@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use systole_admin::analysis::forecast::WorstCase;
-use systole_cluster::raft::{Member, MemberRole};
-use systole_cluster::sbd::Health;
+use systole_protocol::raft::{Member, MemberRole};
+use systole_protocol::sbd::Health;
 
 use crate::cib::Cib;
 use crate::clock::Mono;

@@ -1,0 +1,462 @@
+//! systemd units, controlled over D-Bus. (rules/cluster §14.2)
+//!
+//! A start or stop request immediately returns a *job*, whose result arrives later in a signal.
+//! While the cluster manages a unit, a drop-in disables automatic restarts, because the cluster
+//! decides whether and where to recover it. A restart of systemd or of the bus is not a failure of
+//! the unit: every action reconnects and continues until its timeout.
+
+mod adoption;
+mod bus;
+mod cgroup;
+mod drop_in;
+pub mod inspection;
+mod state_changes;
+
+use std::future::Future;
+use std::time::Duration;
+
+use tokio_stream::StreamExt as _;
+use zbus::zvariant::OwnedObjectPath;
+
+use crate::clock::{Mono, timeout_excluding_stalls};
+use crate::executor::types::{Invocation, Outcome};
+use crate::terms::{AgentName, ExecStatus, OcfExit, Standard, Verb, span};
+
+use super::AgentEnvironment;
+
+pub use adoption::UnitAdopter;
+use bus::{ManagerProxy, UnitProxy};
+pub use cgroup::containing_cgroup;
+#[doc(hidden)]
+pub use cgroup::kill_cgroup;
+pub use state_changes::UnitChanges;
+
+/// Internal action that kills a unit if the unit has not stopped by the stop deadline. No agent
+/// implements this action.
+pub const KILL: &str = "kill";
+
+const SIGKILL: i32 = 9;
+
+/// The parameter that [`mark_urgent`] adds.
+const URGENT_PARAMETER: &str = "CRM_meta_lease_expired";
+
+/// Interval at which a job is polled, because its signal is lost if systemd or the bus restarts.
+const JOB_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How long the result of a stop waits for the reload that follows it, in milliseconds.
+const RELOAD_WAIT_MS: u64 = 5_000;
+
+/// Whether an agent is a systemd unit. An agent of class `service` is not a unit if an init script
+/// with the same name exists.
+pub fn is_unit(agent: &AgentName) -> bool {
+    let script = || std::path::Path::new("/etc/init.d").join(&agent.kind);
+    match agent.standard() {
+        Standard::Systemd => true,
+        Standard::Service => !script().exists(),
+        Standard::Ocf | Standard::Lsb | Standard::Stonith | Standard::Unknown => false,
+    }
+}
+
+/// Generates the metadata of a unit, which has no parameters.
+pub fn metadata_text(agent: &AgentName) -> String {
+    let text = format!("systemd unit {}", agent.kind);
+    super::metadata::generate(&agent.kind, "systemd", (&text, &text), ("100s", "60s"))
+}
+
+/// Marks an action on a unit as part of the stop plan. It then does not reload systemd, which would
+/// serve no other stop meanwhile. The removal of the drop-in takes effect with the next reload.
+#[doc(hidden)]
+pub fn mark_urgent(call: &mut Invocation) {
+    if is_unit(&call.agent) {
+        call.params.push((URGENT_PARAMETER.into(), "true".into()));
+    }
+}
+
+/// Runs one action on a unit.
+pub async fn run(
+    agent_env: &AgentEnvironment,
+    call: &Invocation,
+    stop: impl Future<Output = ()>,
+) -> Outcome {
+    let started = Mono::now();
+    let limit = match call.timeout_ms {
+        0 => Duration::MAX,
+        ms => Duration::from_millis(ms),
+    };
+    let unit = unit_name(&call.agent.kind);
+    let mut action = UnitAction {
+        agent_env,
+        call,
+        unit: &unit,
+        job: None,
+        bus_error: None,
+    };
+    let mut stop = std::pin::pin!(stop);
+    let mut outcome = tokio::select! {
+        outcome = timeout_excluding_stalls(limit, action.run()) => outcome.unwrap_or_else(|| {
+            let within = span::readable(call.timeout_ms);
+            let mut reason = format!("systemd {} job for {unit} timed out: it did not end within {within}", call.task);
+            reason.extend(action.bus_error.map(|error| format!("; last D-Bus error: {error}")));
+            Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
+        }),
+        () = &mut stop => Outcome {
+            killed: true,
+            ..Outcome::failed(ExecStatus::Cancelled, OcfExit::OK, String::new())
+        },
+    };
+    if call.task == Verb::Stop && outcome.status == ExecStatus::Done {
+        let left_ms = started.plus(call.timeout_ms).since(Mono::now());
+        let wait = Duration::from_millis(left_ms.min(RELOAD_WAIT_MS));
+        tokio::select! {
+            biased;
+            _ = tokio::time::timeout(wait, release(agent_env, call, &unit)) => {}
+            () = stop => {}
+        }
+    }
+    outcome.run_ms = Mono::now().since(started);
+    outcome
+}
+
+/// Returns control of a stopped unit to systemd. Until then, a killed unit must not be restarted.
+async fn release(agent_env: &AgentEnvironment, call: &Invocation, unit: &str) {
+    cgroup::forget(agent_env, unit);
+    let is_urgent = call.params.iter().any(|(name, _)| name == URGENT_PARAMETER);
+    if drop_in::remove(agent_env, unit)
+        && !is_urgent
+        && let Ok(manager) = ManagerProxy::connect(agent_env).await
+    {
+        // A restarting systemd reloads anyway.
+        let _ = manager.reload().await;
+    }
+}
+
+/// An action in progress. It outlives connections to the bus.
+struct UnitAction<'a> {
+    agent_env: &'a AgentEnvironment,
+    call: &'a Invocation,
+    unit: &'a str,
+    /// The job, once systemd has accepted it. It is not requested again.
+    job: Option<OwnedObjectPath>,
+    bus_error: Option<zbus::Error>,
+}
+
+impl UnitAction<'_> {
+    async fn run(&mut self) -> Outcome {
+        loop {
+            let error = match self.attempt().await {
+                Ok(outcome) => return outcome,
+                Err(error) => error,
+            };
+            let unit = self.unit;
+            // The unit directory exists if systemd manages this machine.
+            if !bus::is_transient(&error) || !self.agent_env.units.is_dir() {
+                let reason = format!(
+                    "systemd request for {unit} failed: {error}; check that `systemctl status \
+                     {unit}` works"
+                );
+                return Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason);
+            }
+            if self.bus_error.is_none() {
+                tracing::info!(
+                    resource = %self.call.rsc,
+                    %error,
+                    "systemd request for {unit} failed; retrying: {error}"
+                );
+            }
+            self.bus_error = Some(error);
+            tokio::time::sleep(bus::RETRY_DELAY).await;
+        }
+    }
+
+    /// Continues the action on a new connection.
+    async fn attempt(&mut self) -> zbus::Result<Outcome> {
+        let task = self.call.task.as_str();
+        if task == KILL {
+            kill_cgroup(self.agent_env, &self.call.agent);
+        }
+        let manager = ManagerProxy::connect(self.agent_env).await?;
+        let unit = manager.unit(self.unit).await?;
+        match task {
+            "start" => self.start(&manager, &unit).await,
+            "stop" => {
+                // An active unit stays active when its unit file is broken or removed. The unit can
+                // still be stopped in that case.
+                if load_error(&unit, self.unit).await?.is_some() && is_inactive(&unit).await? {
+                    return Ok(Outcome::done(0));
+                }
+                self.run_job(&manager, &unit, "stop").await
+            }
+            KILL => {
+                // systemd unloads inactive units and cannot kill a unit that is not loaded.
+                if is_inactive(&unit).await? {
+                    return Ok(Outcome::done(0));
+                }
+                // The processes may be gone already. The stop job decides the result.
+                let _ = manager.kill_unit(self.unit, "all", SIGKILL).await;
+                self.run_job(&manager, &unit, "stop").await
+            }
+            "monitor" | "status" => self.monitor(&unit).await,
+            other => {
+                let reason = format!("a systemd unit has no action `{other}`");
+                Ok(Outcome::failed(
+                    ExecStatus::Error,
+                    OcfExit::UNIMPLEMENTED,
+                    reason,
+                ))
+            }
+        }
+    }
+
+    async fn start(
+        &mut self,
+        manager: &ManagerProxy<'static>,
+        unit: &UnitProxy<'_>,
+    ) -> zbus::Result<Outcome> {
+        if self.job.is_none() {
+            if let Some(error) = load_error(unit, self.unit).await? {
+                return Ok(error);
+            }
+            drop_in::write(self.agent_env, self.unit);
+            // systemd refuses to reload while `/run` is full, but still starts units.
+            match manager.reload().await {
+                Err(error) if !bus::is_transient(&error) => tracing::warn!(
+                    %error,
+                    "failed to reload systemd: {error}; it may restart or stop {} by itself",
+                    self.unit
+                ),
+                result => result?,
+            }
+            drop_in::start_target(manager).await?;
+        }
+        let outcome = self.run_job(manager, unit, "start").await?;
+        if outcome.rc == OcfExit::OK {
+            if read_state(unit).await?.0 == UnitActivity::Active {
+                self.record_cgroup(unit).await?;
+            } else if !unit.condition_result().await? {
+                return Ok(skipped_start_outcome(self.unit));
+            }
+        }
+        Ok(outcome)
+    }
+
+    async fn record_cgroup(&self, unit: &UnitProxy<'_>) -> zbus::Result<()> {
+        if self.unit.ends_with(".service") {
+            let control_group = match unit.control_group().await {
+                Err(error) if bus::is_transient(&error) => return Err(error),
+                result => result.unwrap_or_default(),
+            };
+            cgroup::record(self.agent_env, self.unit, &control_group);
+        }
+        Ok(())
+    }
+
+    /// Starts or stops the unit and waits for the job to finish.
+    async fn run_job(
+        &mut self,
+        manager: &ManagerProxy<'static>,
+        unit: &UnitProxy<'_>,
+        verb: &str,
+    ) -> zbus::Result<Outcome> {
+        // Subscribe first: the job may finish before its path is returned.
+        manager
+            .subscribe()
+            .await
+            .or_else(ignore_already_subscribed)?;
+        let mut removed_jobs = manager.receive_job_removed().await?;
+        if self.job.is_none() {
+            self.job = Some(match verb {
+                "start" => manager.start_unit(self.unit, "replace").await?,
+                _ => manager.stop_unit(self.unit, "replace").await?,
+            });
+        }
+        let signalled = async {
+            while let Some(signal) = removed_jobs.next().await {
+                let signal = signal.args()?;
+                if self.job.as_ref() == Some(&signal.job) {
+                    return Ok(job_outcome(verb, self.unit, signal.result));
+                }
+            }
+            Err(zbus::Error::Failure("the connection was closed".into()))
+        };
+        tokio::select! {
+            biased;
+            outcome = signalled => outcome,
+            outcome = self.poll_job(manager, unit, verb) => outcome,
+        }
+    }
+
+    /// Waits until the unit has no job, and derives the result from its state. At shutdown, also
+    /// removes the drop-in, so that the job and the daemon do not wait for each other.
+    async fn poll_job(
+        &self,
+        manager: &ManagerProxy<'static>,
+        unit: &UnitProxy<'_>,
+        verb: &str,
+    ) -> zbus::Result<Outcome> {
+        let (name, mut is_unblocked) = (self.unit, false);
+        loop {
+            tokio::time::sleep(JOB_POLL_INTERVAL).await;
+            if unit.has_job().await? {
+                if !is_unblocked && drop_in::blocks_job(self.agent_env, manager, name).await? {
+                    drop_in::remove(self.agent_env, name);
+                    manager.reload().await?;
+                    is_unblocked = true;
+                }
+                continue;
+            }
+            return Ok(match (verb, read_state(unit).await?) {
+                (_, (UnitActivity::Transitioning, _)) => continue,
+                ("start", (UnitActivity::Active, _)) | ("stop", (UnitActivity::Inactive, _)) => {
+                    Outcome::done(0)
+                }
+                (_, (_, state)) => {
+                    let reason = format!(
+                        "{name} is {state} after its systemd {verb} job: see `systemctl status \
+                         {name}`"
+                    );
+                    Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
+                }
+            });
+        }
+    }
+
+    /// Reports whether the unit is active, polling while it is in a transitional state.
+    async fn monitor(&self, unit: &UnitProxy<'_>) -> zbus::Result<Outcome> {
+        // Limitation: a unit that stays in a transitional state is reported as timed out, never as
+        // pending.
+        let pause = Duration::from_millis(2_000.min(self.call.timeout_ms / 10).max(10));
+        let name = self.unit;
+        loop {
+            // A queued start, which an earlier daemon may have left, does not change the state.
+            let has_job = unit.has_job().await?;
+            let (activity, state) = read_state(unit).await?;
+            match activity {
+                UnitActivity::Active => {
+                    self.record_cgroup(unit).await?;
+                    return Ok(Outcome::done(0));
+                }
+                UnitActivity::Inactive if !has_job => {
+                    return Ok(load_error(unit, name).await?.unwrap_or(Outcome {
+                        reason: Some(state),
+                        ..Outcome::done(OcfExit::NOT_RUNNING.0)
+                    }));
+                }
+                UnitActivity::Inactive | UnitActivity::Transitioning => {
+                    tokio::time::sleep(pause).await;
+                }
+                UnitActivity::Unknown => {
+                    let reason =
+                        format!("systemd reports the unknown state `{state}` for unit {name}");
+                    return Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason));
+                }
+            }
+        }
+    }
+}
+
+/// Returns the full unit name. The default suffix is `.service`.
+pub fn unit_name(kind: &str) -> String {
+    const SUFFIXES: [&str; 11] = [
+        ".service",
+        ".socket",
+        ".device",
+        ".mount",
+        ".automount",
+        ".swap",
+        ".target",
+        ".path",
+        ".timer",
+        ".snapshot",
+        ".scope",
+    ];
+    if SUFFIXES.iter().any(|suffix| kind.ends_with(suffix)) {
+        kind.to_owned()
+    } else {
+        format!("{kind}.service")
+    }
+}
+
+/// Returns the failure to report when systemd skips a start because a unit condition is not met.
+/// systemd itself reports a skipped start as a success.
+fn skipped_start_outcome(unit: &str) -> Outcome {
+    let reason = format!(
+        "systemd did not start {unit}: a condition in its unit file is not met; `systemctl status \
+         {unit}` names it"
+    );
+    Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
+}
+
+/// Classification of a unit's `ActiveState`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum UnitActivity {
+    Active,
+    Transitioning,
+    Inactive,
+    /// A state added by a newer systemd.
+    Unknown,
+}
+
+impl UnitActivity {
+    fn from_active_state(state: &str) -> Self {
+        match state {
+            "active" | "reloading" | "refreshing" => Self::Active,
+            "activating" | "deactivating" => Self::Transitioning,
+            "inactive" | "failed" | "maintenance" => Self::Inactive,
+            _ => Self::Unknown,
+        }
+    }
+}
+
+async fn read_state(unit: &UnitProxy<'_>) -> zbus::Result<(UnitActivity, String)> {
+    let state = unit.active_state().await?;
+    Ok((UnitActivity::from_active_state(&state), state))
+}
+
+/// Whether the unit is inactive and not about to start.
+async fn is_inactive(unit: &UnitProxy<'_>) -> zbus::Result<bool> {
+    Ok(!unit.has_job().await? && read_state(unit).await?.0 == UnitActivity::Inactive)
+}
+
+/// Returns the failure to report if the unit's file is missing or invalid. The unit may be active
+/// despite this failure.
+async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Outcome>> {
+    let reason = match unit.load_state().await?.as_str() {
+        "not-found" => format!("unit {name} does not exist: check with `systemctl cat {name}`"),
+        state @ ("bad-setting" | "error") => {
+            format!("failed to load unit {name} ({state}): see `systemctl status {name}`")
+        }
+        _ => return Ok(None),
+    };
+    let error = Outcome::failed(ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED, reason);
+    Ok(Some(error))
+}
+
+/// Converts the result in a `JobRemoved` signal.
+fn job_outcome(verb: &str, unit: &str, result: &str) -> Outcome {
+    match result {
+        "done" => Outcome::done(0),
+        "timeout" => {
+            let reason = format!("systemd {verb} job for {unit} timed out");
+            Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
+        }
+        result => {
+            let reason = format!("systemd {verb} job for {unit} failed with result '{result}'");
+            Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
+        }
+    }
+}
+
+/// Ignores the error for a repeated subscription.
+fn ignore_already_subscribed(error: zbus::Error) -> zbus::Result<()> {
+    match &error {
+        zbus::Error::MethodError(name, _, _)
+            if name.as_str() == "org.freedesktop.systemd1.AlreadySubscribed" =>
+        {
+            Ok(())
+        }
+        _ => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests;
