@@ -558,7 +558,7 @@ def unused_outlet(seconds):
 
 @family("none")
 def demote_policy(fencing):
-    """With no-quorum-policy=demote, an isolated instance keeps running if it demotes within its stop-grace."""
+    """With no-quorum-policy=demote, an isolated instance keeps running if it demotes within its timeout."""
     c = Judged(fencing, options="no-quorum-policy=demote")
     c.primary()
     c.begin(2)

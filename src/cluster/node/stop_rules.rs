@@ -15,10 +15,12 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Verb, span};
 pub use systole_protocol::node::NEVER_CONTAINED_AGENTS;
 
-/// The meta attribute that sets how long a contained resource may take to stop cleanly before it is
-/// killed. A resource is contained if killing its cgroup stops it.
+/// The meta attribute that has a contained resource killed before its timeouts have passed. A
+/// resource is contained if killing its cgroup stops it.
 const STOP_GRACE_ATTRIBUTE: &str = "stop-grace";
-const DEFAULT_GRACE_MS: u64 = 2_000;
+/// The default grace of the bundled agents that run no service. A service has none by default,
+/// because it may be saving its data.
+const BUNDLED_AGENT_GRACE_MS: u64 = 2_000;
 /// The time at the end of each stop budget that is reserved for killing leftover processes.
 pub const KILL_RESERVE_MS: u64 = 200;
 /// The time to remove an address, as (base, extra per address on the node).
@@ -319,7 +321,10 @@ fn build_rule(
     StopRule {
         on_loss,
         containment,
-        grace_ms: grace.unwrap_or(DEFAULT_GRACE_MS),
+        grace_ms: grace.unwrap_or(match containment {
+            Containment::Always => BUNDLED_AGENT_GRACE_MS,
+            _ => u64::MAX,
+        }),
         demote_ms: if rsc.flags.promotable {
             timeout(Verb::Demote)
         } else {

@@ -10,6 +10,8 @@ const UNFENCED: NodeProtection = NodeProtection {
     is_gated: false,
 };
 
+const SHORT_GRACE: &[(&str, &str)] = &[("stop-grace", "2s")];
+
 fn primitive(id: &str, agent: &str, meta: &[(&str, &str)]) -> String {
     let (provider, kind) = agent.split_once(':').expect("provider:type");
     format!(
@@ -61,10 +63,23 @@ fn commitment_of(rules: &StopRules, local: &[(&str, bool)], id: &str) -> ExpiryC
 }
 
 #[test]
-fn only_a_contained_service_gets_the_short_grace() {
-    let resources = primitive("web", "heartbeat:nginx", &[])
+fn a_service_gets_its_whole_stop_timeout_by_default() {
+    let resources = primitive("store", "heartbeat:redis", &[])
         + &primitive("app", "systole:process", &[])
-        + &primitive("fs", "heartbeat:Filesystem", &[])
+        + &primitive("marker", "systole:attribute", &[]);
+    let rules = rules(&[], &resources, "", UNFENCED);
+    let budget = |id| commitment_of(&rules, &[(id, true)], id).budget_ms - KILL_RESERVE_MS;
+    assert_eq!(
+        ["store", "app", "marker"].map(budget),
+        [30_000, 30_000, 2_000]
+    );
+}
+
+#[test]
+fn stop_grace_applies_only_to_a_contained_service() {
+    let resources = primitive("web", "heartbeat:nginx", SHORT_GRACE)
+        + &primitive("app", "systole:process", SHORT_GRACE)
+        + &primitive("fs", "heartbeat:Filesystem", SHORT_GRACE)
         + &primitive("db", "heartbeat:pgsql", &[("stop-grace", "9s")]);
     let unfenced = rules(&[], &resources, "", UNFENCED);
     let budget = |rules, id, contained| {
@@ -103,11 +118,11 @@ fn invalid_stop_grace_falls_back_to_the_stop_timeout() {
 
 #[test]
 fn budgets_add_up_along_the_chain_of_what_runs_here() {
-    let members =
-        primitive("fs", "heartbeat:Filesystem", &[]) + &primitive("db", "heartbeat:pgsql", &[]);
+    let members = primitive("fs", "heartbeat:Filesystem", &[])
+        + &primitive("db", "heartbeat:pgsql", SHORT_GRACE);
     let resources = format!(
         r#"<group id="g">{members}</group>{}"#,
-        primitive("app", "heartbeat:anything", &[])
+        primitive("app", "heartbeat:anything", SHORT_GRACE)
     );
     let rules = rules(
         &[],
