@@ -3,6 +3,7 @@
 mod agents;
 mod mistakes;
 mod prerequisites;
+mod sandbox;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -15,6 +15,7 @@ pub mod nss;
 mod orphans;
 mod port_owner;
 mod priority;
+pub mod sandbox;
 pub(crate) mod script;
 pub mod secrets;
 mod streams;
@@ -192,7 +193,10 @@ async fn supervise<T: Future<Output = ()>>(
 ) -> ProcessOutput {
     let started = Instant::now();
     let program = spec.program.clone();
-    let is_launched = launcher::wrap(&mut spec);
+    let is_launched = match launcher::wrap(&mut spec) {
+        Ok(is_launched) => is_launched,
+        Err(error) => return exec_failure(&spec, &error),
+    };
     let timeout = spec.timeout.unwrap_or_default();
     let spawn_limit = spawn_limit.map_or(timeout, |it| it.min(timeout));
     tokio::pin!(stop);

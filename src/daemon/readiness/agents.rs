@@ -13,6 +13,7 @@ use systole_host::health_check::HealthCheck;
 use tokio::sync::{Mutex, oneshot};
 
 use super::prerequisites;
+use super::sandbox::{self, Sandbox};
 use crate::cib::Cib;
 use crate::executor::agent::{AgentEnvironment, metadata};
 use crate::executor::{Invocation, driver};
@@ -124,6 +125,7 @@ impl Inspection {
         };
         let (mut resources, mut devices) = (resources_of(&self.cib), devices_of(&self.cib));
         let mut mistakes = super::mistakes::find_duplicates(&resources);
+        let mut cib = self.cib.clone();
         if let Scope::Change {
             configuration,
             contacts_devices,
@@ -131,7 +133,7 @@ impl Inspection {
         {
             let mut root = self.cib.root().clone();
             *root.child_or_new("configuration") = configuration.clone();
-            let cib = Cib::new(root);
+            cib = Cib::new(root);
             let old = std::mem::replace(&mut resources, resources_of(&cib));
             let known =
                 std::mem::replace(&mut mistakes, super::mistakes::find_duplicates(&resources));
@@ -182,6 +184,7 @@ impl Inspection {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
+        let sandbox = Sandbox::new(&self.agent_env, cib);
         let (mut offers, mut results) = (BTreeMap::new(), BTreeMap::new());
         for it in resources.iter().take_while(|_| !is_cancelled()) {
             let agent = it.agent.to_string();
@@ -190,7 +193,7 @@ impl Inspection {
             }
             let key = (agent, &it.params, &it.meta, it.dependency);
             if offers[&key.0] && !results.contains_key(&key) {
-                results.insert(key.clone(), self.validate(it, stop()).await);
+                results.insert(key.clone(), self.validate(it, &sandbox, stop()).await);
             }
             let (cause, mut kind) = (results.get(&key).cloned().flatten(), FaultKind::Validation);
             if !is_change && self.is_healthy_here(&it.id) && !is_cancelled() {
@@ -203,19 +206,24 @@ impl Inspection {
         faults
             .iter_mut()
             .for_each(|it| it.discount(known.iter().map(|it| &it.1)));
-        let fence_env = agent_env::fence_environment(&self.agent_env);
+        let mut fence_env = agent_env::fence_environment(&self.agent_env);
+        let only_validates =
+            matches!(self.scope, Scope::Change { contacts_devices, .. } if !contacts_devices);
+        fence_env
+            .extra_env
+            .extend(only_validates.then(sandbox::variable));
         let nodes = self.members.iter().map(|it| it.name.to_string()).collect();
         let mut tester = DeviceTester::new(&fence_env, nodes, &stop);
         for (device, target) in devices.iter().take_while(|_| !is_cancelled()) {
-            let result = match self.scope {
-                Scope::Change {
-                    contacts_devices: false,
-                    ..
-                } => tester.validate(device, target.as_str()).await,
-                _ => tester.test(device, target.as_str()).await,
+            let result = match only_validates {
+                true => tester.validate(device, target.as_str()).await,
+                false => tester.test(device, target.as_str()).await,
             };
             let (kind, cause) = match result {
                 DeviceTest::Passed => continue,
+                DeviceTest::Failed(it) if only_validates && sandbox::is_inconclusive(&it) => {
+                    continue;
+                }
                 DeviceTest::NotTarget => {
                     (FaultKind::NotTarget, format!("it does not list {target}"))
                 }
@@ -271,11 +279,13 @@ impl Inspection {
     async fn validate(
         &self,
         resource: &Candidate,
+        sandbox: &Sandbox<'_>,
         stop: impl Future<Output = ()>,
     ) -> Option<String> {
-        // Only these agents tell a wrong parameter from something that the host lacks.
-        let is_precise = resource.agent.provider.as_deref() == Some("systole");
-        if !resource.is_testable() && !is_precise {
+        // Only these agents tell a wrong parameter from something that the host lacks, and are known
+        // to change nothing.
+        let is_bundled = resource.agent.provider.as_deref() == Some("systole");
+        if !resource.is_testable() && !is_bundled {
             return None;
         }
         let mut params = [&resource.params[..], &resource.meta].concat();
@@ -294,12 +304,17 @@ impl Inspection {
             timeout_ms: VALIDATE_TIMEOUT_MS,
             kill_process_only: false,
         };
+        let agent_env = match is_bundled {
+            true => &self.agent_env,
+            false => sandbox.environment(),
+        };
         let (outcome, output) =
-            driver::run_agent_with_output(&self.agent_env, call, None, None, stop).await;
+            driver::run_agent_with_output(agent_env, call, None, None, stop).await;
         let printed = format!("{}\n{}", output.stdout(), output.stderr());
         let is_rejected = match outcome.rc {
             OcfExit::OK | OcfExit::UNIMPLEMENTED | OcfExit::NOT_RUNNING => false,
             _ if outcome.status == ExecStatus::TimedOut => false,
+            _ if !is_bundled && sandbox::is_inconclusive(&printed) => false,
             // `nginx -t` binds the service's address.
             _ if printed.contains("assign requested address") => false,
             rc => rc == OcfExit::NOT_CONFIGURED || resource.is_testable(),
