@@ -1,6 +1,6 @@
 //! Editing the configuration as a document of objects: adding, replacing and deleting them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     access::Access,
@@ -21,6 +21,8 @@ pub struct ConfigSession {
     pub base: Cib,
     /// The configuration with the pending changes.
     pub document: Document,
+    /// The resources that a text has deleted by omitting them, rather than by naming them.
+    pub omitted: BTreeSet<String>,
 }
 
 impl ConfigSession {
@@ -33,6 +35,7 @@ impl ConfigSession {
         ConfigSession {
             document: Document::new(configuration),
             base,
+            omitted: BTreeSet::new(),
         }
     }
 

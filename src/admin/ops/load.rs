@@ -14,7 +14,7 @@ use crate::{
 use super::{
     agent_state,
     configuration::{ConfigSession, add_statements, parse_statements},
-    safeguards,
+    deletions, safeguards,
 };
 
 /// The input format.
@@ -109,6 +109,8 @@ pub fn load(
     }
     if mode == LoadMode::Replace {
         notes.extend(keep_agent_state(session, &old));
+        let omitted = deletions::deleted_resources(&old, session.document.configuration());
+        session.omitted.extend(omitted);
         let removed =
             safeguards::removed_safeguards(&old, session.document.configuration(), clock::wall_s());
         notes.extend(removed.iter().map(|text| format!("{name} {text}")));

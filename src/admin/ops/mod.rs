@@ -14,6 +14,7 @@ pub mod config_history;
 pub mod configuration;
 pub mod conflicts;
 pub mod corosync;
+pub mod deletions;
 pub mod facts;
 pub mod fail_count;
 mod fence_device;

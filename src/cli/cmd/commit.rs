@@ -18,7 +18,7 @@ use crate::{
     clock,
     failure::Failure,
     language::Document,
-    ops::{configuration::ConfigSession, safeguards, wait},
+    ops::{configuration::ConfigSession, deletions, safeguards, wait},
     shell::Shell,
     terms::{CrmExit, DateTime, span},
     xml::Element,
@@ -41,6 +41,7 @@ fn commit_session(
     // Convert legacy syntax, so that `ms` creates a promotable clone in the current schema.
     let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
     let result = report_findings(shell, validate::validate_changes(&old, &new), force)
+        .and_then(|()| protect_omitted(shell, &old, &new, options, force))
         .and_then(|()| match needs_preview(shell, options) {
             true => Ok(()),
             false => report_mistakes(shell, &old, &new, may_ask),
@@ -70,6 +71,34 @@ fn commit_session(
             Err(failure)
         }
     }
+}
+
+/// Refuses to delete running resources that a loaded file omits, unless the user forces that, or is
+/// going to confirm the plan.
+fn protect_omitted(
+    shell: &mut Shell,
+    old: &Element,
+    new: &Element,
+    options: &CommitArgs,
+    force: bool,
+) -> Result<(), Failure> {
+    // `--safe` rejects the deletion together with the plan's other risks.
+    let is_reviewed = options.safe || should_prompt(shell, options);
+    if force || shell.force || !shell.access.live() || is_reviewed {
+        return Ok(());
+    }
+    let omitted = &shell.session()?.omitted;
+    match deletions::refuse_omitted(old, new, |id| omitted.contains(id)) {
+        Err(failure) if options.dry_run => shell.warn(&format!("{failure}; this needs --force")),
+        Err(failure) => {
+            return Err(failure.with_hint(
+                "nothing was changed; check that the file is complete, then stop these resources \
+                 first or use --force",
+            ));
+        }
+        Ok(()) => {}
+    }
+    Ok(())
 }
 
 /// Ends a command that edits the configuration and has commit options, such as `load`. If the

@@ -1,11 +1,13 @@
 //! Finds the configuration objects that a change deletes. A text that replaces the configuration
-//! deletes everything that it omits, so the API reports deletions, and refuses them on request.
+//! deletes everything that it omits, so the API reports deletions. It refuses those of running
+//! resources unless forced, and all of them on request.
 
 use std::collections::BTreeSet;
 
 use crate::terms::CrmExit;
 use crate::xml::Element;
 use systole_admin::failure::Failure;
+use systole_admin::ops::deletions::refuse_omitted;
 use systole_admin::ops::object::is_resource;
 
 /// Maximum number of objects named in a refusal.
@@ -16,6 +18,10 @@ const MAX_NAMED_OBJECTS: usize = 20;
 pub(super) enum DeletionPolicy {
     /// Delete them, and list them in the notes.
     Report,
+    /// Like `Report`, but reject the change if it deletes a running resource.
+    ProtectRunning,
+    /// Like `Report`, with a note if `ProtectRunning` would reject the change.
+    WarnOfRunning,
     /// Reject the change.
     Refuse,
 }
@@ -29,8 +35,21 @@ impl DeletionPolicy {
         let kept: BTreeSet<String> = objects(new).into_iter().collect();
         let mut deleted = objects(old);
         deleted.retain(|object| !kept.contains(object));
-        if self == Self::Report || deleted.is_empty() {
-            return Ok(deleted.iter().map(|it| format!("deletes {it}")).collect());
+        let mut notes = Vec::from_iter(deleted.iter().map(|it| format!("deletes {it}")));
+        match self {
+            Self::Refuse if !deleted.is_empty() => {}
+            Self::Refuse | Self::Report => return Ok(notes),
+            Self::WarnOfRunning => {
+                let refusal = refuse_omitted(old, new, |_| true).err();
+                notes.extend(refusal.map(|it| format!("{it}; this needs \"force\"")));
+                return Ok(notes);
+            }
+            Self::ProtectRunning => {
+                let hint = "nothing was changed; to keep the objects that a text omits, send \"how\": \
+                     \"update\"; to delete them, stop them first or send \"force\": true";
+                refuse_omitted(old, new, |_| true).map_err(|it| it.with_hint(hint))?;
+                return Ok(notes);
+            }
         }
         let (named, others) = deleted.split_at(deleted.len().min(MAX_NAMED_OBJECTS));
         let mut text = format!(

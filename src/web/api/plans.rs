@@ -65,6 +65,9 @@ pub(super) struct CommitParameters {
     /// Refuse the change if it would delete a resource, constraint, property or other object.
     #[serde(default)]
     safe: bool,
+    /// Delete the resources that a text omits, even if they are running.
+    #[serde(default)]
+    force: bool,
     /// `version` and `digest` of the plan that was reviewed. If the plan has changed since, nothing
     /// is applied.
     shown: Option<Mark>,
@@ -75,7 +78,14 @@ pub(super) struct CommitParameters {
 }
 
 /// Field names of the commit options.
-const COMMIT_OPTION_FIELDS: [&str; 5] = ["dry_run", "safe", "shown", "comment", "confirm_within_s"];
+const COMMIT_OPTION_FIELDS: [&str; 6] = [
+    "dry_run",
+    "safe",
+    "force",
+    "shown",
+    "comment",
+    "confirm_within_s",
+];
 
 /// The actions on a resource.
 pub(super) const RESOURCE_ACTIONS: &[&str] = &[
@@ -241,11 +251,14 @@ fn commit_or_plan(
 ) -> Result<ApiResponse, Problem> {
     // A flag applies if it is set in the body or in the query.
     let flags = QueryFlags::parse(&request.query)?;
-    let deletions = match options.safe || flags.safe {
-        true => DeletionPolicy::Refuse,
-        false => DeletionPolicy::Report,
+    let is_dry_run = options.dry_run || flags.dry_run;
+    let deletions = match change {
+        _ if options.safe || flags.safe => DeletionPolicy::Refuse,
+        ChangeRequest::Text { .. } if !options.force && is_dry_run => DeletionPolicy::WarnOfRunning,
+        ChangeRequest::Text { .. } if !options.force => DeletionPolicy::ProtectRunning,
+        _ => DeletionPolicy::Report,
     };
-    if options.dry_run || flags.dry_run {
+    if is_dry_run {
         return compute_plan(request, change, deletions);
     }
     let options = CommitOptions {

@@ -5,8 +5,9 @@ use super::problem::Problem;
 use systole_admin::failure::Failure;
 
 /// Fields that limit a change and are accepted only in the body, but see [`take_node`].
-const BODY_ONLY_FIELDS: [&str; 8] = [
+const BODY_ONLY_FIELDS: [&str; 9] = [
     "how",
+    "force",
     "shown",
     "confirm_within_s",
     "node",

@@ -64,7 +64,7 @@ fn limiting_query_parameters_are_honoured_or_rejected() {
 }
 
 #[test]
-fn deletions_are_listed_and_refused_if_safe() {
+fn deletions_are_listed_and_refused_if_safe_or_running() {
     let node = node();
     let web = Web::start(&node);
     let before = node.ok("crm configure show");
@@ -84,8 +84,14 @@ fn deletions_are_listed_and_refused_if_safe() {
     let more = format!("{before}primitive four ocf:systole:Dummy");
     let added = post(&web, "/commits", &json!({"text": more, "safe": true}));
     assert_eq!(added.json()["changed"], true, "{}", added.body);
+    node.ok("crm cluster wait");
+    let refused = post(&web, "/commits", &json!({"text": text}));
+    assert_eq!(refused.status, 409, "{}", refused.body);
+    assert!(refused.body.contains("one (on n1)"), "{}", refused.body);
+    let plan = post(&web, "/plans", &json!({"text": text}));
+    assert!(plan.body.contains("this needs"), "{}", plan.body);
     for path in ["/plans", "/commits"] {
-        let answer = post(&web, path, &json!({"text": text})).json();
+        let answer = post(&web, path, &json!({"text": text, "force": true})).json();
         let notes = answer["notes"].as_array().expect("notes").iter();
         let deleted = notes.filter_map(|note| note.as_str()?.strip_prefix("deletes resource "));
         assert_eq!(

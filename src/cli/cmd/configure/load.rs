@@ -102,6 +102,10 @@ fn load_file(
     for note in load::load(shell.session()?, &text, mode, live)? {
         shell.warn(&note);
     }
+    if shell.force {
+        // In a session, the commit is a later command, without this one's --force.
+        shell.session()?.omitted.clear();
+    }
     if matches!(text.language, InputFormat::Crm) {
         super::warn_about_implicit_meta(shell, &source);
     }
