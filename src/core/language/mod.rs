@@ -22,7 +22,7 @@ pub use parse::{
     KEYWORDS, Object, ObjectSection, SECTIONS, is_id, parse_all, parse_statement, split_score,
 };
 pub use print::{print_object, value_text};
-pub use secret::{SECRET_NAME_PATTERN as SECRET_WORDS, SecretMasker};
+pub use secret::SecretMasker;
 
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,10 @@
-//! Masks secret values for every output. A secret is recognized by its name: the name suggests a
-//! password or key, or an agent's metadata marks it as private. `show` prints a mask in place of the
-//! value, as crmsh does with its `obscure` patterns. In input, a mask stands for the existing value.
+//! Masks secret values for every output. A secret is recognized by its name (the name suggests a
+//! password or key, or an agent's metadata marks it as private) or by its content, such as
+//! `password=` among mount options. `show` prints a mask in place of the value, as crmsh does with
+//! its `obscure` patterns. In input, a mask stands for the existing value.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use glob::{MatchOptions, Pattern};
@@ -15,10 +17,36 @@ use crate::xml::Element;
 pub const MASK: &str = "******";
 
 /// Name fragments whose values are always secret.
-pub const SECRET_NAME_PATTERN: &str = "passw|secret|token|community|auth_pass|passphrase$|(?:admin|db|login|root|test|user)_pass$|(?:api|access)[_-]?key$";
+const SECRET_NAME_PATTERN: &str = "passw|secret|token|community|auth_pass|passphrase$|(?:admin|db|login|root|test|user)_pass$|(?:api|access)[_-]?key$|authorization$|webhook_header$|hexadecimal[_-]kg$|(?:^|[_-])psk$";
 
-static SECRET_NAME_REGEX: LazyLock<Option<Regex>> =
-    LazyLock::new(|| Regex::new(&format!("(?i){SECRET_NAME_PATTERN}")).ok());
+static SECRET_NAME_REGEX: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(&format!("(?i-u){SECRET_NAME_PATTERN}")).expect("a valid pattern"));
+
+/// The forms in which options, connection strings, URLs and headers carry a secret. The group that
+/// takes part in a match is the secret.
+static EMBEDDED_SECRET_REGEX: LazyLock<Regex> = LazyLock::new(|| {
+    let name = "(?:passw(?:or)?d|passphrase|secret|token|(?:api|access|secret)[_-]?key|(?-u:\\b)pass|requirepass|masterauth|pwd)";
+    let value = r#"("[^"\n]+"|'[^'\n]+'|[^\s"',;&]+)"#;
+    let forms = [
+        format!(r#"{name}(?:\s*=|["']\s*:)\s*{value}"#),
+        format!(r"--[a-z-]*{name}[ \t]+{value}"),
+        r"://[^/\s:@]*:([^/\s]+)@".to_owned(),
+        r"(?:authorization|api-key|-token):[ \t]*([^\n\x22']+)".to_owned(),
+        r"(?-u:\b)bearer[ \t]+([^\s\x22']{8,})".to_owned(),
+        r"(?-u:\b)user(?:name)?=[^\s,%]+%([^\s,]+)".to_owned(),
+        r"PRIVATE KEY-----([^-]+)".to_owned(),
+    ];
+    Regex::new(&format!("(?i){}", forms.join("|"))).expect("a valid pattern")
+});
+
+/// Returns the byte ranges of the secrets that a text reveals by its form.
+pub fn embedded_secrets(text: &str) -> impl Iterator<Item = Range<usize>> {
+    // Most values are single words, and a tool that sees only those need not compile the pattern.
+    let has_form = text.contains(['=', ' ', '\t', '@', ':']);
+    let matches = has_form.then(|| EMBEDDED_SECRET_REGEX.captures_iter(text));
+    let secrets = matches.into_iter().flatten();
+    secrets.filter_map(|found| Some(found.iter().skip(1).flatten().next()?.range()))
+}
 
 /// Selects the values to mask: those with a secret name, and those matching additional patterns.
 #[derive(Debug, Clone, Default)]
@@ -126,7 +154,9 @@ impl SecretMasker {
     /// Whether this value of a parameter or attribute is masked.
     #[doc(hidden)]
     pub fn hides(&self, name: &str, value: &str) -> bool {
-        !value.is_empty() && !value.starts_with("lrm://") && self.is_secret(name)
+        !value.is_empty()
+            && !value.starts_with("lrm://")
+            && (self.is_secret(name) || embedded_secrets(value).next().is_some())
     }
 
     /// Also masks names that match this glob pattern.
@@ -142,9 +172,7 @@ impl SecretMasker {
             case_sensitive: false,
             ..MatchOptions::default()
         };
-        SECRET_NAME_REGEX
-            .as_ref()
-            .is_none_or(|secret| secret.is_match(name))
+        SECRET_NAME_REGEX.is_match(name)
             || self.private_names.contains(name)
             || self
                 .patterns
@@ -317,6 +345,38 @@ mod tests {
             "passphrase_file",
         ] {
             assert_eq!(secrets.shown(name, "1234"), "1234", "{name}");
+        }
+    }
+
+    #[test]
+    fn secrets_are_recognized_by_content() {
+        for value in [
+            "username=u,password=HIDE,vers=3",
+            "user=u%HIDE,ro",
+            "ro,pass=HIDE",
+            "host=db password='HIDE' port=1",
+            "Server=db;Pwd=HIDE;",
+            "postgres://u:HIDE@db/x",
+            "https://example.com/?a=1&access_token=HIDE",
+            "--port 1 --requirepass HIDE",
+            "--db-password=HIDE",
+            "Authorization: HIDE",
+            "X-Auth-Token: HIDE",
+            r#"{"api_key": "HIDE"}"#,
+        ] {
+            let found: Vec<_> = embedded_secrets(value).map(|it| &value[it]).collect();
+            assert_eq!(found.concat().trim_matches(['"', '\'']), "HIDE", "{value}");
+            assert_eq!(SecretMasker::default().shown("options", value), MASK);
+        }
+        for value in [
+            "rw,noatime,bypass=1",
+            "credentials=/etc/cifs",
+            "--password-file /etc/pw",
+            "http://localhost:8080/health",
+            "ssh://root@host",
+            "2001:db8::1",
+        ] {
+            assert_eq!(SecretMasker::default().shown("options", value), value);
         }
     }
 

@@ -1,20 +1,21 @@
 //! Collects the local files of a report. Items that cannot be collected are listed in the report
 //! and do not affect the others.
 
+use std::collections::BTreeSet;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use regex::Regex;
 
 use crate::{
     failure::Failure,
-    ops::node::local_node,
-    process::{self, ProcessExit, ProcessSpec},
+    ops::{agents::agent_search_paths, node::local_node},
+    process::{self, ProcessExit, ProcessSpec, secrets::Secret},
     rpc::{NodeConfig, Paths},
     scheduler_inputs,
     tools::tool::Tool,
-    xml::{self, Limits, write},
+    xml::{self, Element, Limits, write},
 };
 
 use super::{ReportArgs, mask::ReportMasker, period::Period};
@@ -25,8 +26,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum output size of each command, in bytes.
 const MAX_OUTPUT_BYTES: usize = 64 << 20;
 
-/// Report file names and the built-in tool commands that produce them. The CIB comes first,
-/// because it determines which parameters are private.
+/// Report file names and the built-in tool commands that produce them.
 const TOOLS: &[(&str, &[&str])] = &[
     ("cib.xml", &["cibadmin", "--query", "--local"]),
     (
@@ -102,11 +102,18 @@ pub(super) fn collect_local(
         .build()?;
     // This path works even after the binary was replaced by an upgrade.
     let program = Path::new("/proc/self/exe");
+    let mut outputs = Vec::new();
     for (file, words) in TOOLS {
         match runtime.block_on(command_output(program, words)) {
-            Ok(text) => report.add_text(file, &text),
+            Ok(text) => outputs.push((file, text)),
             Err(why) => report.missing.push(format!("{file}: {why}")),
         }
+    }
+    let inputs = report.scheduler_inputs_in_period(&paths.data);
+    let cib = outputs.iter().find(|(file, _)| **file == "cib.xml");
+    report.learn_secrets(cib.map(|(_, text)| text.as_str()), &inputs);
+    for (file, text) in &outputs {
+        report.add_text(file, text);
     }
     for path in SYSTEM_FILES {
         let name = format!("machine/{}", path.rsplit('/').next().unwrap_or(path));
@@ -115,7 +122,7 @@ pub(super) fn collect_local(
     for name in ["node.toml", "corosync.conf"] {
         report.add_file(name, &paths.data.join(name));
     }
-    report.add_scheduler_inputs(&paths.data);
+    report.add_scheduler_inputs(&inputs);
     let logs = report.add_logs(options, &runtime);
     report.add_analysis(options, &logs)?;
     report.add_summary();
@@ -161,11 +168,36 @@ struct ReportBuilder<'r> {
     missing: Vec<String>,
 }
 
+fn read_scheduler_input(path: &Path) -> std::io::Result<Element> {
+    let text = scheduler_inputs::unpack(&std::fs::read(path)?)?;
+    xml::parse(&text, &Limits::STORED).map_err(std::io::Error::other)
+}
+
 impl ReportBuilder<'_> {
+    /// Collects the secrets of the secret store, the current CIB and the scheduler inputs.
+    fn learn_secrets(&mut self, cib: Option<&str>, inputs: &[PathBuf]) {
+        let store = agent_search_paths().secrets;
+        let names = |dir: &Path| {
+            let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+            Vec::from_iter(entries.filter_map(|it| it.file_name().into_string().ok()))
+        };
+        for resource in names(&store) {
+            for name in names(&store.join(&resource)) {
+                if let Some(secret) = Secret::read(&store, &resource, &name) {
+                    self.masks.add_stashed(&resource, &name, &secret.value);
+                }
+            }
+        }
+        let current = cib.and_then(|text| xml::parse(text, &Limits::STORED).ok());
+        let earlier = inputs.iter().filter_map(|it| read_scheduler_input(it).ok());
+        for cib in current.into_iter().chain(earlier) {
+            self.masks.learn(&cib);
+        }
+    }
+
     fn add_text(&mut self, name: &str, text: &str) {
         let text = match xml::parse(text, &Limits::STORED) {
             Ok(mut root) if name.ends_with(".xml") => {
-                self.masks.add_private_names(&root);
                 self.masks.mask_element(&mut root);
                 write::pretty(&root)
             }
@@ -185,47 +217,42 @@ impl ReportBuilder<'_> {
         }
     }
 
-    /// Adds the scheduler inputs in the time range. Each input starts with a comment from the DC
-    /// that marks it as unsanitized. That comment is removed if any value in the input is masked.
-    fn add_scheduler_inputs(&mut self, data: &Path) {
-        let names = match scheduler_inputs::list(data) {
-            Ok(names) => names,
-            Err(error) => {
-                self.missing.push(format!(
-                    "{}: {error}",
-                    scheduler_inputs::folder(data).display()
-                ));
-                return;
-            }
-        };
-        for name in names {
+    /// Returns the files of the scheduler inputs in the time range, newest first.
+    fn scheduler_inputs_in_period(&mut self, data: &Path) -> Vec<PathBuf> {
+        let names = scheduler_inputs::list(data).unwrap_or_else(|error| {
+            let folder = scheduler_inputs::folder(data);
+            self.missing.push(format!("{}: {error}", folder.display()));
+            Vec::new()
+        });
+        let dated = names.into_iter().filter_map(|name| {
             let path = scheduler_inputs::file(data, name);
-            if !self.is_in_period(&path) {
-                continue;
-            }
-            match self.read_scheduler_input(&path) {
-                Ok(bytes) => self.add_bytes(&format!("pengine/{name}.bz2"), bytes),
+            let modified = std::fs::metadata(&path).and_then(|it| it.modified()).ok()?;
+            let at_s = i64::try_from(modified.duration_since(UNIX_EPOCH).ok()?.as_secs()).ok()?;
+            let is_in_period = (self.period.from_s..=self.period.to_s).contains(&at_s);
+            is_in_period.then_some((modified, path))
+        });
+        let dated: BTreeSet<_> = dated.collect();
+        dated.into_iter().rev().map(|(_, path)| path).collect()
+    }
+
+    fn add_scheduler_inputs(&mut self, inputs: &[PathBuf]) {
+        for path in inputs.iter().rev() {
+            let name = path.file_name().unwrap_or_default().display();
+            match self.masked_scheduler_input(path) {
+                Ok(bytes) => self.add_bytes(&format!("pengine/{name}"), bytes),
                 Err(error) => self.missing.push(format!("{}: {error}", path.display())),
             }
         }
     }
 
-    fn is_in_period(&self, path: &Path) -> bool {
-        let modified = std::fs::metadata(path).and_then(|data| data.modified());
-        let since = modified
-            .ok()
-            .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        let at_s = since.and_then(|since| i64::try_from(since.as_secs()).ok());
-        at_s.is_some_and(|at_s| (self.period.from_s..=self.period.to_s).contains(&at_s))
-    }
-
-    fn read_scheduler_input(&mut self, path: &Path) -> std::io::Result<Vec<u8>> {
-        let packed = std::fs::read(path)?;
-        let text = scheduler_inputs::unpack(&packed)?;
-        let mut root = xml::parse(&text, &Limits::STORED).map_err(std::io::Error::other)?;
-        self.masks.add_private_names(&root);
-        if self.masks.mask_element(&mut root) == 0 {
-            return Ok(packed);
+    /// Each input starts with a comment from the DC that marks it as unsanitized. That comment is
+    /// removed if any value in the input is masked.
+    fn masked_scheduler_input(&self, path: &Path) -> std::io::Result<Vec<u8>> {
+        let original = read_scheduler_input(path)?;
+        let mut root = original.clone();
+        self.masks.mask_element(&mut root);
+        if root == original {
+            return std::fs::read(path);
         }
         let mut out = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::default());
         out.write_all(write::pretty(&root).as_bytes())?;
