@@ -42,6 +42,7 @@ mod released;
 mod rest_api;
 mod roles;
 mod rules;
+mod safe_defaults;
 mod sample_inputs;
 mod schemas;
 mod terminal;
