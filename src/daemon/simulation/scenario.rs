@@ -175,7 +175,7 @@ pub const GENERATED: Scenario = Scenario {
     ..THREE_VOTERS
 };
 
-/// The longest time that a service takes to stop: three times the default `stop-grace`.
+/// The longest time that a service takes to stop: three times the workload's `stop-grace`.
 const SLOWEST_STOP_MS: u64 = 6_000;
 
 /// A large cluster. It runs only when selected by name.

@@ -226,6 +226,7 @@ impl Workload {
             <nodes>{nodes}</nodes><resources>{}</resources><constraints>{}</constraints>
             <rsc_defaults><meta_attributes id="rd">
             <nvpair id="rd-s" name="resource-stickiness" value="1000"/>
+            <nvpair id="rd-g" name="stop-grace" value="2s"/>
             <nvpair id="rd-f" name="failure-timeout" value="12s"/></meta_attributes></rsc_defaults>
             </configuration><status/></cib>"#,
             options
