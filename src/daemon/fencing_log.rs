@@ -13,7 +13,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Whether the log orders fencing. In two-node mode, nothing commits before the peer is fenced.
 pub(crate) fn is_used(raft: &Raft) -> bool {
-    raft::has_lifecycle(&raft.local()) && raft.two_node().is_none()
+    raft.two_node().is_none()
 }
 
 /// Retries a write until the log has decided, and returns whether it was accepted. `incarnation` is

@@ -17,11 +17,11 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cib::{Cib, status::node_state::NodeState};
-use crate::raft::{Level, Member, State};
+use crate::raft::{Member, State};
 use crate::rpc::DISK_HANGS_MS;
 use crate::service::Service;
 use crate::xml::{self, Element, Limits};
-use crate::{clock, diagnostics, fencer, incidents, lifecycle};
+use crate::{clock, diagnostics, fencer, incidents};
 use agents::{Inspection, Scope};
 
 const TICK: Duration = Duration::from_secs(5);
@@ -50,11 +50,6 @@ fn online_members(state: &State) -> impl Iterator<Item = &Member> {
     members.filter(|it| it.role.runs_resources() && is_online(&state.cib, it))
 }
 
-/// Whether every member knows the checks, and this node can write.
-fn is_available(service: &Service, state: &State) -> bool {
-    state.level() >= Level(lifecycle::LEVEL) && service.presence.snapshot().held
-}
-
 fn is_same(one: &[Fault], other: &[Fault]) -> bool {
     one.iter().map(Fault::key).eq(other.iter().map(Fault::key))
 }
@@ -69,7 +64,7 @@ pub(super) async fn run_loop(service: Arc<Service>) {
         sleep(TICK).await;
         let state = service.raft.local();
         let is_member = online_members(&state).any(|it| it.id == service.me);
-        if !is_member || !is_available(&service, &state) {
+        if !is_member || !service.presence.snapshot().held {
             continue;
         }
         if resources.as_ref() != state.cib.section("resources") {
@@ -173,7 +168,7 @@ async fn check(service: &Service, is_full: bool, recorded: &[Fault]) -> Result<V
     let findings = doctor::host_findings(&report, clock::wall_s()).into_iter();
     faults.extend(findings.map(|it| Fault::new(FaultKind::Host, it.kind, &it.what)));
     let now = service.raft.local();
-    match online_members(&state).eq(online_members(&now)) && is_available(service, &now) {
+    match online_members(&state).eq(online_members(&now)) && service.presence.snapshot().held {
         true => Ok(faults.into_iter().take(MAX_FAULTS).collect()),
         false => Err("a node joined or left during the checks".into()),
     }
@@ -243,7 +238,7 @@ pub(super) async fn handle_request(
 /// Handles a request on every online node.
 pub(super) async fn broadcast(service: &Service, request: &ReadinessRequest) -> ReadinessResponse {
     let state = service.raft.local();
-    if !is_available(service, &state) {
+    if !service.presence.snapshot().held {
         return Vec::new();
     }
     let (cib, paths) = (&state.cib, &service.peers.paths());

@@ -17,7 +17,7 @@ use crate::clock::{Mono, wall_s};
 use crate::executor::driver::Handle;
 use crate::lifecycle::{joined_incarnation, restart};
 use crate::presence;
-use crate::raft::{Level, Raft};
+use crate::raft::Raft;
 use crate::rpc::{self, Paths};
 use crate::settings;
 use crate::shared::RouterRequest;
@@ -93,14 +93,10 @@ async fn await_safe_request(requests: &mut Signal, program: &Path, paths: &Paths
 }
 
 /// Raises the cluster's loss timeout until the next daemon has joined. Returns the new timeout, or
-/// `None` on a witness and below cluster level 3.
+/// `None` on a witness.
 pub(crate) async fn announce(raft: &Raft, checks_ms: u64) -> Result<Option<u64>, String> {
     let (state, me) = (raft.local(), raft.node());
-    let timeout_ms = match state.level() {
-        level if level < Level::OWNERSHIP => return Ok(None),
-        Level::OWNERSHIP => restart::STANDARD_TIMEOUT_MS,
-        _ => restart::timeout_after_checks_ms(checks_ms),
-    };
+    let timeout_ms = restart::timeout_after_checks_ms(checks_ms);
     let joined = (state.members.get(&me)).zip(joined_incarnation(&state.cib, me));
     let Some((member, incarnation)) = joined else {
         return Ok(None);

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::deliver::CoordinatorNotifier;
 use super::event_metrics::EventCounter;
-use super::guard::{CachedWatchdogStatus, GuardClient, RenewalSender};
+use super::guard::{CachedWatchdogStatus, GuardClient};
 use super::notifications;
 use super::remote::RemoteConnections;
 use super::result_writer;
@@ -30,7 +30,7 @@ use crate::executor;
 use crate::fencer;
 use crate::node::{self, Event, Member};
 use crate::presence::{self, PeerState};
-use crate::raft::{Change, ChangeStream, Level, Raft, TwoNodeRequest};
+use crate::raft::{Change, ChangeStream, Raft, TwoNodeRequest};
 use crate::rpc::Peers;
 use crate::terms::{NodeId, NodeName, Term};
 
@@ -48,8 +48,6 @@ pub(super) struct Router {
     pub(super) presence: presence::Handle,
     /// Time without a heartbeat after which the failure detector suspects a peer.
     pub(super) suspect_ms: u64,
-    /// The cluster level last sent to the failure detector.
-    pub(super) announced_level: u32,
     /// The log position of the voter set last sent to the failure detector.
     pub(super) announced_voters: presence::VoterConfigId,
     /// The applied term last sent to the failure detector.
@@ -77,9 +75,6 @@ pub(super) struct Router {
     pub(super) new_guard_at: Mono,
     pub(super) guard_probe: crate::guard::GuardProbe,
     pub(super) guard_upgrade: GuardUpgrade,
-    /// Forwards lease renewals to the guard process. The lease thread gets this sender only at
-    /// cluster level 3 (ownership tracking), where every guard supports renewal messages.
-    pub(super) renewals: Option<RenewalSender>,
     /// The file in which the guard process publishes the expiry time of the short lease. The short
     /// lease covers independent IP addresses.
     pub(super) lease_file: Option<std::path::PathBuf>,
@@ -151,7 +146,11 @@ impl Router {
         let log = crate::fencing_log::Writer(self.raft.clone(), self.presence.clone());
         fencer::driver::connect_log(&self.fencer, Arc::new(log));
         self.inherit_resources();
+        self.node.use_lifecycle();
+        coordinator::announce_lifecycle(&self.coordinator);
+        self.presence.send(presence::Event::Level(4)).await;
         self.members_changed().await;
+        self.step(Event::OwnershipKept).await;
         self.poll_watchdog().await;
         self.step(Event::Began).await;
         loop {
@@ -270,7 +269,6 @@ impl Router {
     }
 
     async fn leadership_changed(&mut self) {
-        self.announce_cluster_level().await;
         let now = *self.raft.leadership().borrow();
         self.event_counter.observe_leader(now.leader);
         let (voters, (term, index)) = self.raft.voters_with_log_id();
@@ -347,9 +345,8 @@ impl Router {
                     .lock()
                     .expect("lock is not poisoned")
                     .reset();
-                // Fallback for an older guard that does not know the reset message: stop sending
-                // lease updates. When the lease expires, that guard kills this daemon and stops all
-                // resources.
+                // If the guard is down, the lease must expire: the next guard then kills this daemon
+                // and stops all resources.
                 tokio::time::sleep(Duration::from_secs(20)).await;
                 crate::log::exit(crate::terms::CrmExit::PANIC.0);
             }
@@ -373,27 +370,6 @@ impl Router {
         }
     }
 
-    async fn announce_cluster_level(&mut self) {
-        let level = self.raft.local().level().0;
-        if level > self.announced_level {
-            self.announced_level = level;
-            self.presence.send(presence::Event::Level(level)).await;
-        }
-        if level >= crate::lifecycle::LEVEL {
-            self.node.use_lifecycle();
-            coordinator::announce_lifecycle(&self.coordinator);
-        }
-        if level >= Level::OWNERSHIP.0
-            && let Some(renewals) = self.renewals.take()
-        {
-            let renewals = std::sync::Mutex::new(renewals);
-            self.presence.on_renewal(move |view| {
-                renewals.lock().expect("lock is not poisoned").send(view);
-            });
-            self.step(Event::OwnershipKept).await;
-        }
-    }
-
     /// Tells the coordinator which nodes it can fence without losing quorum.
     fn announce_votes(&self) {
         let peers = self.presence.snapshot().peers.into_iter();
@@ -411,7 +387,6 @@ impl Router {
             self.announce_votes();
         }
         self.record_peer_contact();
-        self.announce_cluster_level().await;
         let applied_term = self.raft.applied_term();
         // The voter set can change without a leader change.
         let (_, (term, index)) = self.raft.voters_with_log_id();
@@ -475,8 +450,8 @@ impl Router {
         }
     }
 
-    /// Records when each peer was last heard from. The leader hears from all nodes, and from
-    /// cluster level 3 so does every voter. Other nodes hear only from the leader. If a peer fails,
+    /// Records when each peer was last heard from. The voters hear from all nodes.
+    /// Other nodes hear only from the leader. If a peer fails,
     /// the recorded time counts as the start of the outage of its resources.
     fn record_peer_contact(&self) {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
@@ -499,7 +474,7 @@ impl Router {
             .members
             .get(&self.me)
             .is_some_and(|it| it.role.votes());
-        if is_voter && state.level() >= Level::OWNERSHIP {
+        if is_voter {
             let unheard = self.presence.snapshot().unheard;
             for id in state.members.keys().filter(|id| **id != self.me) {
                 let contact = last_contact.entry(*id).or_insert(now);

@@ -172,6 +172,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         newest_voters: raft.newest_voters(),
     })?;
     presence.send(presence::Event::Startup(startup)).await;
+    let renewals = Mutex::new(RenewalSender::new(&paths.data));
+    presence.on_renewal(move |view| renewals.lock().expect("lock is not poisoned").send(view));
     let (supervisor, mut failures) = Supervisor::new();
     let guard_client = Arc::new(Mutex::new(GuardClient::new(&paths.data)));
     let certificates =
@@ -308,11 +310,6 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     }
     .start()
     .context("failed to start the supervisor's thread")?;
-    if startup.resumed && raft.local().level() < raft::Level::OWNERSHIP {
-        attributes
-            .send(crate::attributes::Event::Restore(raft.local().cib.clone()))
-            .await;
-    }
 
     let state = raft.local();
     let role = state.members.get(&me).map_or(config.role, |m| m.role);
@@ -340,7 +337,6 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         peers,
         presence: presence.clone(),
         suspect_ms: timing.presence.suspect_ms,
-        announced_level: 0,
         announced_applied_term: crate::terms::Term::default(),
         announced_voters: presence::VoterConfigId::default(),
         coordinator,
@@ -370,7 +366,6 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         },
         new_guard_at: Mono::now(),
         guard_probe,
-        renewals: Some(RenewalSender::new(&paths.data)),
         lease_file: guard_dir.as_deref().map(Journal::lease_file),
         fencing_history: Arc::default(),
         steps: router_steps,

@@ -59,12 +59,6 @@ impl WebTokenArgs {
                     format!("failed to parse the daemon's response: {e}"),
                 )
             })?,
-            AdminResponse::Failed { exit, message } if message.starts_with("nothing is called") => {
-                let why = "the daemon on this machine is from an earlier release that does not support \
-                     web access over the network: run `systemctl restart systole` to start the \
-                     installed version";
-                return Err((exit, why.to_owned()));
-            }
             AdminResponse::Failed { exit, message } => return Err((exit, message)),
             _ => {
                 return Err((

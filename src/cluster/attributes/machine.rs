@@ -179,7 +179,6 @@ impl AttributeManager {
                 }
                 self.publish_own_attributes(now);
             }
-            Event::Restore(cib) => self.restore(now, &cib),
             Event::Members { nodes, witnesses } => {
                 self.members = nodes;
                 self.witnesses = witnesses;
@@ -242,28 +241,6 @@ impl AttributeManager {
             self.ensure_attribute(&name, AttributeSettings::default());
             let stamp = self.next_stamp();
             self.change_value(now, &name, &host, Some(value), stamp);
-        }
-    }
-
-    /// Restores this node's values after a daemon reload. The attributes' settings get no
-    /// timestamp, so any dampening delay that a peer knows takes precedence over them.
-    fn restore(&mut self, now: CurrentTime, cib: &Cib) {
-        let mut before = CibAttributeCache::default();
-        before.refresh(cib);
-        let host = self.name.clone();
-        let is_failure_attribute =
-            |name: &str| name.starts_with("fail-count-") || name.starts_with("last-failure-");
-        let is_own = |name: &&str| {
-            !is_failure_attribute(name)
-                && !name.starts_with('#')
-                && !matches!(*name, "shutdown" | "terminate")
-        };
-        for name in before.names().filter(is_own).collect::<BTreeSet<_>>() {
-            if let Some(value) = before.get(name, &host) {
-                self.attributes.entry(name.to_owned()).or_default();
-                let stamp = self.next_stamp();
-                self.change_value(now, name, &host, Some(value.to_owned()), stamp);
-            }
         }
     }
 

@@ -73,9 +73,6 @@ pub enum Event {
     Sent(NodeId, bool),
     /// The CIB changed.
     Cib(Cib),
-    /// The CIB as it was before a daemon reload. A leader that runs an older release deletes this
-    /// node's values during the reload. The node restores them from this copy.
-    Restore(crate::cib::Cib),
     /// The cluster membership changed.
     Members {
         /// All members, including this node.

@@ -21,9 +21,6 @@ use crate::cib::status::node_state::NodeState;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
-/// The cluster level from which the log accepts transitions.
-pub const LEVEL: u32 = 4;
-
 /// The tag of the record in the status section.
 pub const RECORD_TAG: &str = "lifecycle";
 

@@ -22,7 +22,7 @@ use crate::lifecycle::restart;
 use crate::node;
 use crate::policy::{EffectiveOptions, facts};
 use crate::presence::{self, Progress};
-use crate::raft::{Level, Member, MemberRole, Raft, STALLED_DISK_MS};
+use crate::raft::{Member, MemberRole, Raft, STALLED_DISK_MS};
 use crate::terms::{NodeId, Term};
 use crate::xml::Element;
 
@@ -300,8 +300,7 @@ impl Driver {
                     .own_record(&state.cib)
                     .filter(|it| state.members.contains_key(&it.id)),
             };
-            let is_active =
-                self.raft.leadership().borrow().mine && state.level() >= Level::OWNERSHIP;
+            let is_active = self.raft.leadership().borrow().mine;
             let name = |id: &NodeId| state.members[id].name.to_string();
             let before = monitor.excluded().clone();
             let effects = if is_active {

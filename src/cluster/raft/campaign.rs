@@ -158,8 +158,7 @@ impl Inner {
         let request_from = |id: NodeId| {
             let message = Message::PreVote(request.clone());
             async move {
-                let (transport, encoding) = (self.transport.as_ref(), self.log.encoding());
-                let reply = send_request(transport, encoding, id, &message, &[]);
+                let reply = send_request(self.transport.as_ref(), id, &message, &[]);
                 let Ok(Ok(Reply::PreVote(is_granted))) = timeout(LATE_REPLY_TIMEOUT, reply).await
                 else {
                     return None;

@@ -1,56 +1,26 @@
-//! The cluster level is the protocol version that all members support. It determines what a log
-//! entry may contain, how it is applied, and the encoding on disk and on the wire. It is part of
-//! the replicated state, so old and new releases can run in one cluster indefinitely and reach the
-//! same state.
+//! The cluster level is the version of the replicated state: it determines what a log entry may
+//! contain and how it is applied. It is part of that state, so every release replays a log alike.
 //!
-//! ```text
-//!   upgrade:   each node announces its level   once all have, the      all nodes use the new
-//!              and keeps using the old one     leader writes `Raise`   level from that entry on
-//! ```
-//!
-//! The level never decreases, because an older release could not read later entries. To keep a
-//! downgrade possible for a while, set the cluster option `level-limit` before upgrading the last
-//! node.
-
-use serde::{Deserialize, Serialize};
+//! A running cluster is at [`Level::MAX_SUPPORTED`]. Lower levels occur only while a log is replayed
+//! (`stored/`). The level never decreases, because an earlier release could not read later entries.
 
 use super::state::State;
-use super::types::{ClusterChange, Level};
+use super::types::Level;
 use crate::cib::config::options;
-use crate::cib::schema::SchemaStrictness;
 use crate::terms::{CrmExit, NodeId};
 
 /// The cluster option that caps the cluster level.
-const LEVEL_LIMIT_OPTION: &str = "level-limit";
-
-/// Progress of the upgrade to this release's cluster level.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LevelUpgradeStatus {
-    /// The current cluster level.
-    pub now: Level,
-    /// The highest level that this node supports.
-    pub ours: Level,
-    /// The value of `level-limit`, if it blocks the upgrade.
-    pub limit: Option<Level>,
-    /// Members that support a lower level than this node does, and members that have not reported
-    /// their level since this node started, or that are silent and may run resources.
-    pub behind: Vec<(NodeId, Option<Level>)>,
-}
+pub(super) const LEVEL_LIMIT_OPTION: &str = "level-limit";
 
 impl State {
-    /// Returns the cluster level. Check it before applying a changed rule or writing a new kind of
-    /// entry.
+    /// Returns the cluster level.
     pub fn level(&self) -> Level {
         self.level
     }
 
-    /// Returns the strictness of configuration validation. Level 1 releases reject arbitrary text
-    /// where a time is expected, so validation is strict until all members are at level 2.
-    pub fn schema_strictness(&self) -> SchemaStrictness {
-        match self.level >= Level::PROTOBUF {
-            true => SchemaStrictness::Lenient,
-            false => SchemaStrictness::Exact,
-        }
+    /// Whether the log has been applied beyond the entry that raises the level to this release's.
+    pub fn has_current_level(&self) -> bool {
+        self.level >= Level::MAX_SUPPORTED
     }
 
     /// Returns the highest level that the administrator allows.
@@ -61,11 +31,6 @@ impl State {
             .ok()
             .map(Level)
     }
-}
-
-/// Whether the cluster level allows lifecycle transitions.
-pub fn has_lifecycle(state: &State) -> bool {
-    state.level().0 >= crate::lifecycle::LEVEL
 }
 
 /// Applies a level upgrade. The entry lists the level that each member supports. The upgrade is
@@ -123,27 +88,11 @@ pub(super) fn check_joining_level(
     Err((CrmExit::UNSATISFIED, message))
 }
 
-/// Returns the upgrade that the leader should write next, with each member's supported level.
-pub(super) fn next_level_upgrade(
-    state: &State,
-    speaks: impl Fn(NodeId) -> Option<Level>,
-) -> Option<ClusterChange> {
-    let all: Option<Vec<(NodeId, Level)>> = state
-        .members
-        .keys()
-        .map(|id| Some((*id, speaks(*id)?)))
-        .collect();
-    let speaks = all?;
-    let common = speaks.iter().map(|(_, level)| *level).min()?;
-    let level = common.min(state.level_limit().unwrap_or(common));
-    (level > state.level).then_some(ClusterChange::Raise { level, speaks })
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use super::super::types::{Member, MemberRole, Outcome};
+    use super::super::types::{ClusterChange, Member, MemberRole, Outcome};
     use super::*;
     use crate::cib::{Cib, Command, apply};
     use crate::xml::Element;
@@ -163,6 +112,12 @@ mod tests {
         }
     }
 
+    fn raise_to_2(state: &State) -> ClusterChange {
+        let level = Level(2);
+        let speaks = state.members.keys().map(|id| (*id, level)).collect();
+        ClusterChange::Raise { level, speaks }
+    }
+
     fn with_level_limit(cib: &Cib, limit: &str) -> Cib {
         let option = Element::new("nvpair")
             .with("id", "limit")
@@ -179,25 +134,7 @@ mod tests {
     #[test]
     fn level_rises_when_all_members_support_it_and_never_falls() {
         let mut state = state(&[1, 2, 3]);
-        let reported = |third: Option<u32>| {
-            move |id: NodeId| match id.0 {
-                3 => third.map(Level),
-                _ => Some(Level(2)),
-            }
-        };
-        assert_eq!(
-            next_level_upgrade(&state, reported(None)),
-            None,
-            "node 3 has not reported its level"
-        );
-        assert_eq!(
-            next_level_upgrade(&state, reported(Some(1))),
-            None,
-            "3 is an older release"
-        );
-        let upgrade =
-            next_level_upgrade(&state, reported(Some(2))).expect("all members support the level");
-
+        let upgrade = raise_to_2(&state);
         let mut joined = state.clone();
         let late = Member {
             id: NodeId(4),
@@ -213,7 +150,6 @@ mod tests {
         assert_eq!(state.apply_cluster_change(&upgrade), Outcome::Done(None));
         assert_eq!(state.level(), Level(2));
         assert_eq!(state.apply_cluster_change(&upgrade).exit(), CrmExit::EXISTS);
-        assert_eq!(next_level_upgrade(&state, reported(Some(2))), None);
     }
 
     #[test]
@@ -231,10 +167,8 @@ mod tests {
     #[test]
     fn level_limit_postpones_the_upgrade() {
         let mut state = state(&[1]);
-        let upgrade =
-            next_level_upgrade(&state, |_| Some(Level(2))).expect("the member supports the level");
+        let upgrade = raise_to_2(&state);
         state.cib = with_level_limit(&state.cib, "1");
-        assert_eq!(next_level_upgrade(&state, |_| Some(Level(2))), None);
         assert_eq!(state.apply_cluster_change(&upgrade).exit(), CrmExit::UNSAFE);
         state.cib = with_level_limit(&state.cib, "2");
         assert_eq!(state.apply_cluster_change(&upgrade), Outcome::Done(None));

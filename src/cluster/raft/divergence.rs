@@ -75,7 +75,7 @@ impl Inner {
         );
         // If both nodes of a two-node cluster became sole voters, the two-node protocol decides
         // which one stops.
-        if self.two_node.phase() != Phase::Alone && self.diverged.set(reason.clone()).is_ok() {
+        if self.two_node.phase() != Phase::Alone && self.stop_reason.set(reason.clone()).is_ok() {
             tracing::error!(term = theirs.0, path = %self.config.dir.display(), "{reason}");
             tokio::spawn(Arc::clone(self).stop_diverged(reason.clone()));
         }

@@ -16,14 +16,13 @@ use uuid::Uuid;
 
 use super::acks::Acks;
 use super::batcher::{self, QueuedWrite, SubmitResult};
-use super::codec::RecordEncoding;
 use super::instance::InstanceSlot;
-use super::level_upgrade::{self, ReportedLevels};
+use super::level_upgrade;
 use super::log::Log;
 use super::machine::Machine;
 use super::network::{
-    ConnectionFactory, Message, Reply, check_contiguous, decode, encode, is_keepalive,
-    repeat_until_answered, send_request,
+    ConnectionFactory, Message, Reply, check_contiguous, decode, encode, is_json_frame,
+    is_keepalive, json_refusal, repeat_until_answered, send_request,
 };
 use super::override_marker::Override;
 use super::state::State;
@@ -118,9 +117,8 @@ pub(super) struct Inner {
     pub(super) resigned_until: AtomicU64,
     pub(super) lease_contact: super::learner_pacing::LeaseContact,
     pub(super) stop: watch::Sender<bool>,
-    pub(super) reported_levels: ReportedLevels,
-    /// Why this node's log contradicts the leader's, once that has been detected.
-    pub(super) diverged: OnceLock<String>,
+    /// Why this node has stopped Raft: its log contradicts the leader's, or a peer is too old.
+    pub(super) stop_reason: OnceLock<String>,
     /// The term and leader that a peer last reported while the store was stalled.
     pub(super) reported_leader: Mutex<Option<(Term, NodeId)>>,
     /// Whether a rejected snapshot has already been logged.
@@ -210,13 +208,16 @@ impl Raft {
             resigned_until: AtomicU64::new(0),
             lease_contact: Default::default(),
             stop: watch::Sender::new(false),
-            reported_levels: ReportedLevels::default(),
-            diverged: OnceLock::new(),
+            stop_reason: OnceLock::new(),
             reported_leader: Mutex::default(),
             snapshot_rejection_logged: AtomicBool::new(false),
         });
         let raft = Self { inner };
         raft.inner.update_transport_members();
+        if let Err(refusal) = raft.inner.refuse_earlier_releases().await {
+            raft.shutdown().await;
+            return Err(refusal);
+        }
         raft.inner.update_voting_status();
         let inner = || Arc::clone(&raft.inner);
         spawn_in_order(super::two_node_driver::run(inner(), effect_queue));
@@ -230,7 +231,7 @@ impl Raft {
         spawn_in_order(super::tasks::reconcile_members(inner()));
         spawn_in_order(super::compaction::run(inner()));
         spawn_in_order(inner().run_replica());
-        spawn_in_order(level_upgrade::run_level_upgrade(inner()));
+        spawn_in_order(level_upgrade::run(inner()));
         Ok(raft)
     }
 
@@ -372,10 +373,8 @@ impl Raft {
                 match leader {
                     Some(leader) if leader == inner.me => inner.read_index().await,
                     Some(leader) => {
-                        let (transport, encoding) =
-                            (inner.transport.as_ref(), inner.log.encoding());
-                        let send =
-                            || send_request(transport, encoding, leader, &Message::Barrier, &[]);
+                        let transport = inner.transport.as_ref();
+                        let send = || send_request(transport, leader, &Message::Barrier, &[]);
                         match repeat_until_answered(LEADER_RESEND_DELAY, send).await {
                             Ok(Reply::Barrier(index)) => Some(index),
                             _ => None,
@@ -445,8 +444,12 @@ impl Raft {
     }
 
     /// Returns the voter sets with the term and index of their log entry. Every membership change
-    /// is a new entry, even if the voters stay the same.
+    /// is a new entry, even if the voters stay the same. There are none until the cluster has this
+    /// release's level.
     pub fn voters_with_log_id(&self) -> (Vec<std::collections::BTreeSet<NodeId>>, (u64, u64)) {
+        if !self.inner.has_current_level() {
+            return Default::default();
+        }
         let metrics = self.inner.core().metrics().borrow().clone();
         let stored = &metrics.membership_config;
         let position = stored.log_id().as_ref();
@@ -492,24 +495,21 @@ impl Raft {
     /// Handles a message sent by a peer's [`Transport::raft`] and returns the reply. `from` is the
     /// node that the peer's certificate identifies.
     pub async fn receive(&self, from: NodeId, bytes: &[u8]) -> Vec<u8> {
-        let (reply, encoding) = match decode::<Message>(bytes) {
-            Ok((Message::Barrier, request @ [_, ..], encoding)) => {
-                return self.inner.serve_fetch(from, request, encoding).await;
+        if is_json_frame(bytes) {
+            return json_refusal();
+        }
+        let reply = match decode::<Message>(bytes) {
+            Ok((Message::Barrier, request @ [_, ..])) => {
+                return self.inner.serve_fetch(from, request).await;
             }
-            Ok((message, raw, encoding)) => {
-                let size = bytes.len();
-                (
-                    self.inner.handle_message(from, message, raw, size).await,
-                    encoding,
-                )
+            Ok((message, raw)) => {
+                (self.inner.handle_message(from, message, raw, bytes.len())).await
             }
-            Err(why) => {
-                let why = format!("failed to decode a Raft message from node {from}: {why}");
-                (Reply::Refused(why), RecordEncoding::Json)
-            }
+            Err(why) => Reply::Refused(format!(
+                "failed to decode a Raft message from node {from}: {why}"
+            )),
         };
-        // Reply in the encoding of the request, since the sender is known to support that encoding.
-        encode(encoding, &reply, &[])
+        encode(&reply, &[])
     }
 
     /// Waits until Raft stops on a fatal error, and returns the reason.
@@ -521,7 +521,7 @@ impl Raft {
                 let why = wait_until_stopped(&core).await;
                 match inner.instances.wait_for_successor(generation).await {
                     Some((next, at)) => (core, generation) = (next, at),
-                    None => return inner.diverged.get().cloned().unwrap_or(why),
+                    None => return inner.stop_reason.get().cloned().unwrap_or(why),
                 }
             }
         }
@@ -639,12 +639,12 @@ impl Inner {
         reported
             .map(|(_, leader)| leader)
             .or(metrics.current_leader)
-            .filter(|id| *id != super::override_marker::NO_MEMBER)
+            .filter(|id| *id != super::override_marker::NO_MEMBER && self.has_current_level())
     }
 
     /// Submits a write to the local openraft instance.
     pub(super) async fn submit(&self, write: ClientWrite, bytes: usize) -> SubmitResult {
-        if self.has_resigned() {
+        if self.has_resigned() || !self.has_current_level() {
             return SubmitResult::NotLeader(None);
         }
         let (done, response) = oneshot::channel();
@@ -674,13 +674,7 @@ impl Inner {
         let (began, mut is_copy) = (Mono::now(), false);
         let send = || {
             *maybe_applied |= std::mem::replace(&mut is_copy, true);
-            send_request(
-                self.transport.as_ref(),
-                self.log.encoding(),
-                to,
-                &message,
-                &[],
-            )
+            send_request(self.transport.as_ref(), to, &message, &[])
         };
         let reply = repeat_until_answered(delay, send).await;
         match reply {
@@ -717,7 +711,7 @@ impl Inner {
                 self.me
             ));
         }
-        if let Some(reason) = self.diverged.get() {
+        if let Some(reason) = self.stop_reason.get() {
             return Reply::Refused(format!("node {} has stopped: {reason}", self.me));
         }
         if let Some(rejection) = self.reject_while_stalled(&message).await {
@@ -725,10 +719,7 @@ impl Inner {
         }
         match message {
             Message::Hello(hello) => self.handle_hello(from, hello),
-            Message::SupportedLevel(level) => {
-                self.reported_levels.record(from, level);
-                Reply::SupportedLevel(Level::MAX_SUPPORTED)
-            }
+            Message::SupportedLevel(_) => Reply::SupportedLevel(Level::MAX_SUPPORTED),
             Message::Append(rpc) if is_from_sender(&rpc.vote) => {
                 if let Err(why) = check_contiguous(&rpc) {
                     return Reply::Refused(why);

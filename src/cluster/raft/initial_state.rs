@@ -28,6 +28,7 @@ impl State {
         let newest = imported.iter().map(|entry| entry.number).max();
         Self {
             history: Arc::new(History::from_snapshot(newest.unwrap_or(0), imported)),
+            level: Level::MAX_SUPPORTED,
             ..Self::default()
         }
     }
@@ -50,14 +51,10 @@ impl State {
             cib: without_status(&self.cib),
             members: Arc::new(BTreeMap::from([(survivor.id, survivor)])),
             next_id: self.next_id,
-            // The level decides how strictly the configuration is validated.
-            level: self.level,
             ..Self::with_history(self.history.entries().map(Arc::as_ref))
         };
         let write = ClientWrite::cib(Uuid::nil(), 1, change);
         let (response, _) = state::apply(&mut next, &mut Dedup::default(), 0, Term(0), write);
-        // Like every new cluster, this one starts at the first level, and its leader raises it.
-        next.level = Level::FIRST;
         response.outcome.message().map_or(Ok(next), Err)
     }
 }

@@ -1,11 +1,11 @@
-//! Reusable join tokens in the replicated state. From cluster level 3, such a token admits any
+//! Reusable join tokens in the replicated state. Such a token admits any
 //! number of members until it expires or is revoked.
 //!
 //! A reusable token is a [`TokenRecord`] whose `hash` has a prefix. It therefore needs no new
 //! encoding, and a lookup by the plain hash finds only single-use tokens.
 
 use super::state::State;
-use super::types::{Level, MemberRole, TokenRecord};
+use super::types::{MemberRole, TokenRecord};
 
 /// The prefix of a reusable token's `hash`.
 const REUSABLE_PREFIX: &str = "reusable:";
@@ -35,12 +35,7 @@ impl TokenRecord {
 }
 
 impl State {
-    /// Returns whether the cluster level allows reusable tokens.
-    pub(crate) fn has_reusable_tokens(&self) -> bool {
-        self.level() >= Level::OWNERSHIP
-    }
-
-    /// Returns the reusable token whose secret has this hash, whatever the cluster level.
+    /// Returns the reusable token whose secret has this hash.
     pub(crate) fn reusable_token(&self, hash: &str) -> Option<&TokenRecord> {
         self.tokens.get(&format!("{REUSABLE_PREFIX}{hash}"))
     }
@@ -48,7 +43,7 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use super::super::types::{ClusterChange, Outcome};
+    use super::super::types::{ClusterChange, Level, Outcome};
     use super::*;
     use crate::cib::Cib;
     use crate::terms::{CrmExit, NodeId};

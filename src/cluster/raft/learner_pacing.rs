@@ -46,12 +46,10 @@ impl LeaseContact {
     }
 }
 
-/// Returns the members that are paced unless they still vote. Earlier releases would take the
-/// missing heartbeats for the loss of the leader.
+/// Returns the members that are paced unless they still vote.
 pub(super) fn paced_members(state: &State) -> impl Iterator<Item = NodeId> {
     let is_large = state.members.len() >= LARGE_CLUSTER_MEMBERS;
-    let applies = is_large && state.level().0 >= crate::lifecycle::LEVEL;
-    let learners = (state.members.values()).filter(move |it| applies && !it.role.votes());
+    let learners = (state.members.values()).filter(move |it| is_large && !it.role.votes());
     learners.map(|it| it.id)
 }
 

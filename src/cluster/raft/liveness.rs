@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::codec::RecordEncoding;
 use super::handle::Raft;
 use super::network::{Message, send_request};
 use super::state::State;
@@ -26,15 +25,9 @@ impl Raft {
         if id == self.inner.me {
             return true;
         }
-        // Every release replies to this message in every two-node phase, if only with an error.
+        // A member replies to this message in every two-node phase.
         let probe = Message::SupportedLevel(Level::MAX_SUPPORTED);
-        let reply = send_request(
-            self.inner.ungated_transport.as_ref(),
-            RecordEncoding::Json,
-            id,
-            &probe,
-            &[],
-        );
+        let reply = send_request(self.inner.ungated_transport.as_ref(), id, &probe, &[]);
         matches!(timeout(PROBE_TIMEOUT, reply).await, Ok(Ok(_)))
     }
 

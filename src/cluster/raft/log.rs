@@ -12,7 +12,7 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use super::codec::RecordEncoding;
+use super::codec;
 use super::disk::DiskProgress;
 use super::store::{Contents, Store, Write};
 use super::two_node::{TwoNodeRecord, next_term};
@@ -94,11 +94,6 @@ impl Log {
         Arc::clone(&self.membership_position)
     }
 
-    /// Returns the encoding that this node uses on disk and on the wire.
-    pub(crate) fn encoding(&self) -> RecordEncoding {
-        self.store.encoding()
-    }
-
     /// Returns the disk progress of the log.
     pub(crate) fn disk_progress(&self) -> &DiskProgress {
         &self.disk
@@ -163,7 +158,7 @@ impl Log {
             payload: openraft::EntryPayload::Membership(membership),
         };
         let vote = Vote::new(term, me);
-        let content = self.store.encoding().encode_value(&entry);
+        let content = codec::encode(&entry);
         let write = Write::SoleVoter {
             vote,
             index: log_id.index,
@@ -407,7 +402,7 @@ impl RaftLogStorage<TypeConfig> for Log {
             let why = format!("an earlier write has failed: {why}");
             return Err(storage_error(ErrorSubject::Logs, ErrorVerb::Write, &why));
         }
-        let (mut records, encoding) = (Vec::new(), self.store.encoding());
+        let mut records = Vec::new();
         {
             let mut shared = self.shared();
             for entry in entries {
@@ -418,7 +413,7 @@ impl RaftLogStorage<TypeConfig> for Log {
                         .lock()
                         .expect("no panic while held") = position;
                 }
-                let content = encoding.encode_value(&entry);
+                let content = codec::encode(&entry);
                 let index = entry.log_id.index;
                 shared.put(entry, content.len());
                 records.push((index, content));

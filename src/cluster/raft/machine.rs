@@ -318,9 +318,6 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let response = self.apply_entry(&mut shared.state, &mut shared.dedup, entry, is_news);
             let failed = |why| storage_error(ErrorSubject::StateMachine, ErrorVerb::Write, &why);
             responses.push(response.map_err(failed)?);
-            if shared.state.level() >= Level::PROTOBUF {
-                self.store.upgrade_encoding();
-            }
             if is_news {
                 self.publish(&shared.state, None);
             }
@@ -350,13 +347,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
             return Err(storage_error(subject(), ErrorVerb::Write, &why));
         }
         // Validate the snapshot before it replaces anything on disk or in memory.
-        let (new, _) = snapshot::restore(&data).map_err(|why| {
+        snapshot::restore(&data).map_err(|why| {
             self.store.reject_snapshot(&why.to_string());
             storage_error(subject(), ErrorVerb::Read, &why)
         })?;
-        if new.level() >= Level::PROTOBUF {
-            self.store.upgrade_encoding();
-        }
         let write = Write::Snapshot(meta.clone(), Arc::new(data.clone()));
         let written = self.store.write_wait(write).await;
         written.map_err(|e| storage_error(subject(), ErrorVerb::Write, &e))?;

@@ -25,7 +25,6 @@ mod handle;
 mod history;
 mod initial_state;
 mod instance;
-mod join;
 mod join_tokens;
 mod learner_pacing;
 mod level_upgrade;
@@ -51,6 +50,7 @@ mod snapshot;
 mod state;
 mod store;
 mod store_health;
+mod stored;
 mod tasks;
 mod transitions;
 #[doc(hidden)]
@@ -66,10 +66,10 @@ mod write_order;
 mod tests;
 
 pub use addresses::validate_node_addresses;
-pub use cluster_level::{LevelUpgradeStatus, has_lifecycle};
 pub use confirmed_commit::UnconfirmedChange;
 pub use handle::{ChangeStream, Config, Raft};
 pub use history::{History, HistoryEntry};
+pub use level_upgrade::UPGRADE_STEP;
 #[doc(hidden)]
 pub use ownership::EXECUTOR_CLIENTS;
 pub use quorum_override::{is_quorum_overridden, override_quorum, resume_quorum_override};

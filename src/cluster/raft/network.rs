@@ -1,7 +1,5 @@
-//! Raft messages between nodes, and their framing: a length, that many bytes of JSON, then the
-//! snapshot data, if any. From level 2 on the frame is a zero length, the real length and a
-//! protobuf message. A node that does not support protobuf replies with an error. The serde names
-//! of the message types are part of the JSON format.
+//! Raft messages between nodes, and their framing: four zero bytes, a length, a protobuf message of
+//! that length, then the snapshot data, if any.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -21,12 +19,11 @@ use openraft::raft::{
 };
 use openraft::storage::Snapshot;
 use openraft::{AnyError, EmptyNode, OptionalSend};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::acks::{Acked, Acks};
 use super::candidacy::{Candidacy, VoteStatus};
-use super::codec::{self, Protobuf, RecordEncoding};
+use super::codec::{self, Protobuf};
 use super::learner_pacing::{IDLE_INTERVAL_MS, PacedLearners};
 use super::log::Log;
 use super::two_node::Hello;
@@ -49,14 +46,12 @@ const LARGE_MESSAGE_BYTES: usize = 128 << 10;
 const REJECTED_SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
 
 /// A request from one Raft node to another.
-#[derive(Serialize, Deserialize)]
 pub(crate) enum Message {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<NodeId>),
     /// Installs a snapshot. The snapshot data follows the message.
     Snapshot(Vote, SnapshotMeta),
     /// Pre-vote request. Changes no Raft state.
-    #[serde(rename = "WouldVote")]
     PreVote(PreVoteRequest),
     /// A write forwarded to the leader.
     Write(ClientWrite),
@@ -64,82 +59,70 @@ pub(crate) enum Message {
     Barrier,
     /// Leadership transfer: the recipient should start an election, as the leader is stopping its
     /// heartbeats.
-    #[serde(rename = "TakeOver")]
     TransferLeadership,
     /// State exchange between two nodes without a witness.
     Hello(Hello),
-    /// Announces the sender's highest supported level and requests the recipient's. Releases that
-    /// predate levels reply with an error.
-    #[serde(rename = "Speaks")]
+    /// Announces the sender's highest supported level and requests the recipient's.
     SupportedLevel(Level),
 }
 
 /// Pre-vote request. Pre-voting prevents a node that was merely disconnected from deposing a
 /// healthy leader.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone)]
 pub(crate) struct PreVoteRequest {
     pub(crate) term: u64,
     pub(crate) last: Option<LogId>,
 }
 
 /// A response from one Raft node to another.
-#[derive(Serialize, Deserialize)]
 pub(crate) enum Reply {
     Append(Result<AppendEntriesResponse<NodeId>, RaftError<NodeId>>),
     Vote(Result<VoteResponse<NodeId>, RaftError<NodeId>>),
     Snapshot(Result<SnapshotResponse<NodeId>, Fatal<NodeId>>),
-    #[serde(rename = "WouldVote")]
     PreVote(bool),
     Written(WriteResponse),
     Barrier(u64),
     /// The request was not executed and never will be. Retry with the given leader, if any.
     NotLeader(Option<NodeId>),
-    #[serde(rename = "TakingOver")]
     TransferAccepted,
     Hello(Hello),
-    #[serde(rename = "Speaks")]
     SupportedLevel(Level),
     /// The message could not be decoded or was not allowed.
     Refused(String),
 }
 
+/// The start of a frame. In the first release's frames, it is the length of a JSON message.
+const FRAME_MARKER: [u8; 4] = [0; 4];
+
 /// Encodes a message, followed by `raw`.
-pub(crate) fn encode<T: Serialize + Protobuf>(
-    encoding: RecordEncoding,
-    message: &T,
-    raw: &[u8],
-) -> Vec<u8> {
-    let content = encoding.encode_value(message);
-    let mut bytes = Vec::with_capacity(8 + content.len() + raw.len());
+pub(crate) fn encode<T: Protobuf>(message: &T, raw: &[u8]) -> Vec<u8> {
+    let content = codec::encode(message);
+    [&FRAME_MARKER, &length_prefix(&content), &content[..], raw].concat()
+}
+
+fn length_prefix(content: &[u8]) -> [u8; 4] {
     let length = u32::try_from(content.len()).expect("writes are bounded far below 4 GiB");
-    if encoding == RecordEncoding::Protobuf {
-        bytes.extend_from_slice(&0_u32.to_le_bytes());
-    }
-    bytes.extend_from_slice(&length.to_le_bytes());
-    bytes.extend_from_slice(&content);
-    bytes.extend_from_slice(raw);
-    bytes
+    length.to_le_bytes()
 }
 
-/// Decodes a message. Also returns the trailing bytes and the sender's encoding.
-pub(crate) fn decode<T>(bytes: &[u8]) -> Result<(T, &[u8], RecordEncoding), String>
-where
-    T: DeserializeOwned + Protobuf,
-{
-    let (length, rest) = read_length_prefix(bytes)?;
-    if length > 0 {
-        let (json, raw) = split_payload(rest, length)?;
-        let message = serde_json::from_slice(json).map_err(|e| e.to_string())?;
-        return Ok((message, raw, RecordEncoding::Json));
-    }
-    let (length, rest) = self::read_length_prefix(rest)?;
-    let (content, raw) = split_payload(rest, length)?;
-    Ok((codec::decode(content)?, raw, RecordEncoding::Protobuf))
+/// Decodes a message. Also returns the trailing bytes.
+pub(crate) fn decode<T: Protobuf>(bytes: &[u8]) -> Result<(T, &[u8]), String> {
+    let frame = (bytes.strip_prefix(&FRAME_MARKER)).ok_or("it is from an earlier release")?;
+    let (length, rest) = frame.split_first_chunk().ok_or("message too short")?;
+    let (content, raw) = split_payload(rest, u32::from_le_bytes(*length))?;
+    Ok((codec::decode(content)?, raw))
 }
 
-fn read_length_prefix(bytes: &[u8]) -> Result<(u32, &[u8]), String> {
-    let (length, rest) = bytes.split_first_chunk().ok_or("message too short")?;
-    Ok((u32::from_le_bytes(*length), rest))
+/// Whether a frame holds JSON, which this release does not read.
+pub(super) fn is_json_frame(bytes: &[u8]) -> bool {
+    !bytes.starts_with(&FRAME_MARKER) && bytes.len() > FRAME_MARKER.len()
+}
+
+/// Returns the reply to a JSON frame. `ea75f568` still sends one to test whether a member is up, and
+/// takes any reply for a yes.
+pub(super) fn json_refusal() -> Vec<u8> {
+    let reply = br#"{"Refused":"the cluster runs a later release: install it on this node"}"#;
+    [&length_prefix(reply)[..], reply].concat()
 }
 
 fn split_payload(bytes: &[u8], length: u32) -> Result<(&[u8], &[u8]), String> {
@@ -161,12 +144,11 @@ pub(super) fn check_contiguous(rpc: &AppendEntriesRequest<TypeConfig>) -> Result
 /// Sends a request to one node and decodes the reply.
 pub(crate) async fn send_request(
     transport: &dyn Transport,
-    encoding: RecordEncoding,
     to: NodeId,
     message: &Message,
     raw: &[u8],
 ) -> Result<Reply, TransportError> {
-    send_encoded(transport, to, encode(encoding, message, raw)).await
+    send_encoded(transport, to, encode(message, raw)).await
 }
 
 async fn send_encoded(
@@ -176,7 +158,7 @@ async fn send_encoded(
 ) -> Result<Reply, TransportError> {
     let response = transport.raft(to, message).await?;
     match decode(&response) {
-        Ok((reply, ..)) => Ok(reply),
+        Ok((reply, _)) => Ok(reply),
         Err(why) => Err(TransportError::Lost { to, why }),
     }
 }
@@ -243,8 +225,7 @@ impl ConnectionFactory {
             leader_commit: None,
         });
         tokio::spawn(async move {
-            let (transport, encoding) = (shared.transport.as_ref(), shared.log.encoding());
-            let reply = send_request(transport, encoding, to, &keepalive, &[]);
+            let reply = send_request(shared.transport.as_ref(), to, &keepalive, &[]);
             if let Ok(Ok(Reply::Append(Ok(AppendEntriesResponse::Success)))) =
                 timeout(LATE_REPLY_TIMEOUT, reply).await
             {
@@ -283,7 +264,7 @@ type RpcError<E = openraft::error::Infallible> = RPCError<NodeId, EmptyNode, Raf
 impl PeerConnection {
     /// Sends an append or vote request. Both are idempotent, so one that may be lost is resent.
     async fn request(&self, message: &Message) -> Result<Reply, TransportError> {
-        let bytes = encode(self.shared.log.encoding(), message, &[]);
+        let bytes = encode(message, &[]);
         let transport = self.shared.transport.as_ref();
         if bytes.len() >= LARGE_MESSAGE_BYTES {
             return send_encoded(transport, self.to, bytes).await;
@@ -387,7 +368,6 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
             );
             return Err(Unreachable::new(&AnyError::error(why)).into());
         }
-        // A follower of an earlier release does not check this.
         check_contiguous(&rpc).map_err(|why| Unreachable::new(&AnyError::error(why)))?;
         let (vote, prev_log_id) = (rpc.vote, rpc.prev_log_id);
         let last = rpc.entries.last().map(|entry| entry.log_id);
@@ -481,8 +461,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
     ) -> Result<SnapshotResponse<NodeId>, StreamingError<TypeConfig, Fatal<NodeId>>> {
         let message = Message::Snapshot(vote, snapshot.meta);
         let bytes = snapshot.snapshot.into_inner();
-        let (transport, encoding) = (self.shared.transport.as_ref(), self.shared.log.encoding());
-        let sent = send_request(transport, encoding, self.to, &message, &bytes);
+        let sent = send_request(self.shared.transport.as_ref(), self.to, &message, &bytes);
         let sent = timeout(option.hard_ttl(), sent);
         let mut cancel = std::pin::pin!(cancel);
         let reply = tokio::select! {

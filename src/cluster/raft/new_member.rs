@@ -2,32 +2,18 @@
 //!
 //! The policy engine fences a node that has no `node_state`, and a new member's daemon may start
 //! much later. The log entry that admits the member therefore also records it as cleanly shut down.
-//! Below level 3, the member that handles the join makes a separate write, as older releases expect.
 
 use super::state::State;
-use super::types::{Level, Member};
+use super::types::Member;
+use crate::cib::Command;
 use crate::cib::status::node_state::{NodeIdentity, never_started_command};
-use crate::cib::{Command, Op};
-use crate::terms::NodeId;
-
-/// Returns the write that follows a join below level 3. It fails if the member has a `node_state`.
-pub(super) fn separate_status_command(state: &State, id: NodeId) -> Option<Command> {
-    let member = state
-        .members
-        .get(&id)
-        .filter(|it| it.role.runs_resources())?;
-    (state.level() < Level::OWNERSHIP).then(|| Command {
-        op: Op::Create,
-        ..never_started_command(id, &member.name)
-    })
-}
 
 /// Returns the write for a member that may run resources from now on, unless it already has a
 /// `node_state`.
 pub(super) fn initial_status_command(state: &State, member: &Member) -> Option<Command> {
     let status = state.cib.status()?;
     let existing = status.child_by_id("node_state", &member.id.to_string());
-    (state.level() >= Level::OWNERSHIP && existing.is_none())
+    (state.has_level_3_rules() && existing.is_none())
         .then(|| never_started_command(member.id, &member.name))
 }
 
@@ -39,15 +25,18 @@ pub(super) fn reset_status_command(state: &State, member: &Member) -> Option<Com
         Command::delete_xpath(&entry),
         never_started_command(member.id, &member.name),
     ];
-    (state.level() >= Level::OWNERSHIP).then(|| Command::transaction(reset))
+    state
+        .has_level_3_rules()
+        .then(|| Command::transaction(reset))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::types::{ClusterChange, MemberRole, Outcome, TokenRecord};
+    use super::super::types::{ClusterChange, Level, MemberRole, Outcome, TokenRecord};
     use super::*;
     use crate::cib::status::record::require_incarnation;
     use crate::cib::{self, Cib};
+    use crate::terms::NodeId;
     use crate::xml::Element;
 
     const ID: NodeId = NodeId(1);
@@ -94,24 +83,6 @@ mod tests {
             assert_eq!(expected(&joined(Level::OWNERSHIP, role)), Some("down"));
             assert_eq!(expected(&joined(Level::PROTOBUF, role)), None);
         }
-    }
-
-    #[test]
-    fn separate_write_below_level_3_never_overwrites_a_status() {
-        let mut state = joined(Level::PROTOBUF, MemberRole::Voter);
-        let command = separate_status_command(&state, ID).expect("a write");
-        state.cib = cib::apply(&state.cib, &command).cib;
-        assert_eq!(expected(&state), Some("down"));
-
-        let online = NodeIdentity::new(ID, "h1")
-            .element()
-            .with("expected", "member");
-        let online = cib::apply(&state.cib, &Command::modify("status", online)).cib;
-        assert_eq!(cib::apply(&online, &command).cib, online);
-
-        assert!(
-            separate_status_command(&joined(Level::PROTOBUF, MemberRole::Witness), ID).is_none()
-        );
     }
 
     #[test]

@@ -6,9 +6,8 @@
 //! write is applied, because the effect of an XPath or a patch depends on the state at that point
 //! of the log.
 
-use super::cluster_level::has_lifecycle;
 use super::state::State;
-use super::types::{ClientWrite, Level, WriteBody};
+use super::types::{ClientWrite, WriteBody};
 use crate::cib::Cib;
 use crate::lifecycle;
 use crate::terms::NodeId;
@@ -42,28 +41,17 @@ pub(super) fn has_record_changed(before: &Cib, state: &State) -> bool {
         records(before, tag).count() != records(&state.cib, tag).count()
             || pairs.any(|(old, new)| !old.ptr_eq(new) && old != new)
     };
-    differs("ownership") || has_lifecycle(state) && differs(lifecycle::RECORD_TAG)
+    differs("ownership") || state.has_level_4_rules() && differs(lifecycle::RECORD_TAG)
 }
 
 impl State {
-    /// Returns whether the cluster level enables the ownership record. Below that level, members
-    /// may run older releases, which apply writes without this module's checks.
-    pub(super) fn tracks_ownership(&self) -> bool {
-        self.level() >= Level::OWNERSHIP
-    }
-
     /// Returns whether the record says that a resource may be active on the node.
     #[doc(hidden)]
     pub fn owns_resources(&self, node: NodeId) -> bool {
-        self.tracks_ownership() && self.has_ownership_entry(node)
-    }
-
-    /// Returns whether the record has an entry for the node, even if it is not enforced yet.
-    pub(super) fn has_ownership_entry(&self, node: NodeId) -> bool {
         let id = node.to_string();
         let mut owners =
             records(&self.cib, "ownership").flat_map(|record| record.children_named("owner"));
-        owners.any(|owner| owner.get("node-id") == Some(&id))
+        self.has_level_3_rules() && owners.any(|owner| owner.get("node-id") == Some(&id))
     }
 }
 
@@ -75,7 +63,7 @@ mod tests {
 
     use super::super::dedup::Dedup;
     use super::super::state::apply;
-    use super::super::types::{ClientWrite, ClusterChange, Member, MemberRole};
+    use super::super::types::{ClientWrite, ClusterChange, Level, Member, MemberRole};
     use super::*;
     use crate::cib::{Command, Op, Target, patch};
     use crate::terms::{CrmExit, Term};

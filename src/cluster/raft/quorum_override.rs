@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use openraft::{CommittedLeaderId, EmptyNode};
 
-use super::cluster_level::has_lifecycle;
 use super::dedup::Dedup;
 use super::handle::{Inner, Raft};
 use super::membership::MembershipStep;
@@ -71,8 +70,10 @@ async fn check(raft: &Raft, state: &State, expected_votes: usize) -> Result<(), 
     if raft.two_node().is_some() {
         return Err("this cluster is in two-node mode: use `crm cluster confirm-off NODE`".into());
     }
-    if !has_lifecycle(state) {
-        return Err("this needs cluster level 4: see `systole force-quorum --help`".into());
+    if !state.has_current_level() {
+        return Err(
+            "the data is from an earlier release: see `systole force-quorum --help`".into(),
+        );
     }
     if !voters.contains(&inner.me) {
         return Err("this node has no vote: run the command on a voter".into());

@@ -16,7 +16,7 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 impl Inner {
     /// Returns the index that a reader must have applied, or `None` if this node is not the leader.
     pub(super) async fn read_index(&self) -> Option<u64> {
-        if self.has_resigned() {
+        if self.has_resigned() || !self.has_current_level() {
             return None;
         }
         let while_stalled = async {

@@ -1,8 +1,4 @@
-//! On-disk records of the store.
-//!
-//! Format 1 is JSON. Format 2, used from level 2 on, is protobuf. A format 1 store is upgraded in
-//! one commit, which rewrites all records except the log. A log entry keeps its encoding until it
-//! is purged; the encoding is detected from its content.
+//! On-disk records of the store, in protobuf. `stored/json.rs` reads those of earlier releases.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,10 +10,10 @@ use rustix::fs::{Advice, fadvise};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 
-use super::codec::{self, Protobuf, RecordEncoding};
+use super::codec::{self, Protobuf};
 use super::store::{Contents, Identity, Write, corruption_error, disk_error};
-use super::two_node::TwoNodeRecord;
-use super::type_config::{Entry, LogId, SnapshotMeta, Vote, membership_needs_peers};
+use super::stored::json::{decode_any, reencode_as_protobuf};
+use super::type_config::{Entry, LogId, SnapshotMeta, membership_needs_peers};
 use super::types::Error;
 use crate::files::{add_checksum, verify_checksum};
 
@@ -25,8 +21,8 @@ const META_TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(super) const LOG_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const SNAPSHOT_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("snapshot");
 
-/// Key of an empty record that is added to every upgraded store. The key's text is a warning for an
-/// operator who has downgraded to the first release, which cannot read an upgraded store. That
+/// Key of an empty record that is added to every store. The key's text is a warning for an
+/// operator who has downgraded to the first release, which cannot read the store. That
 /// release reports the key of the first unreadable record and wrongly advises deleting the data.
 /// This key sorts first, so the error message also shows the correct advice.
 const DOWNGRADE_NOTICE_KEY: &str = "UPGRADE THIS PROGRAM: these data are sound, and newer than it. Keep them, whatever follows here";
@@ -41,9 +37,9 @@ pub(super) struct Commit<'a> {
     pub(super) number: u64,
     pub(super) writes: &'a [Write],
     pub(super) committed: Option<&'a LogId>,
-    /// The encoding to write, and whether this commit upgrades the store to it.
-    pub(super) encoding: RecordEncoding,
-    pub(super) upgrades_encoding: bool,
+    /// Whether the store declares its format. If not, it is new or in JSON, and this commit converts
+    /// it.
+    pub(super) has_header: bool,
 }
 
 impl Commit<'_> {
@@ -57,9 +53,10 @@ impl Commit<'_> {
         {
             let mut meta = txn.open_table(META_TABLE)?;
             let mut log = txn.open_table(LOG_TABLE)?;
-            if self.upgrades_encoding {
+            if !self.has_header {
                 meta.insert(DOWNGRADE_NOTICE_KEY, [].as_slice())?;
-                for (name, content) in reencode_as_protobuf(&meta)? {
+                let header = ("head", codec::encode_format_header(codec::FORMAT));
+                for (name, content) in reencode_as_protobuf(&meta)?.into_iter().chain([header]) {
                     meta.insert(name, add_checksum(name, &content).as_slice())?;
                 }
             }
@@ -67,18 +64,17 @@ impl Commit<'_> {
                 meta.insert(name, add_checksum(name, &content).as_slice())?;
                 Ok(())
             };
-            let encoding = self.encoding;
             if let Some(identity) = identity {
-                put("identity", encoding.encode_value(identity))?;
+                put("identity", codec::encode(identity))?;
                 txn.open_table(SNAPSHOT_TABLE)?;
             }
             put("commit", self.number.to_string().into_bytes())?;
             if let Some(committed) = self.committed {
-                put("committed", encoding.encode_value(committed))?;
+                put("committed", codec::encode(committed))?;
             }
             for write in self.writes {
                 match write {
-                    Write::Vote(vote) => put("vote", encoding.encode_value(vote))?,
+                    Write::Vote(vote) => put("vote", codec::encode(vote))?,
                     Write::Append(entries) => {
                         for (index, content) in entries {
                             log.insert(
@@ -90,7 +86,7 @@ impl Commit<'_> {
                     Write::Truncate(from) => log.retain_in(*from.., |_, _| false)?,
                     Write::Purge(upto) => {
                         log.retain_in(..=upto.index, |_, _| false)?;
-                        put("purged", encoding.encode_value(upto))?;
+                        put("purged", codec::encode(upto))?;
                     }
                     Write::Snapshot(snapshot_meta, data) => {
                         let mut table = txn.open_table(SNAPSHOT_TABLE)?;
@@ -104,20 +100,20 @@ impl Commit<'_> {
                         }
                         put(
                             "snapshot",
-                            encoding.encode_value(&(snapshot_meta.clone(), data.len())),
+                            codec::encode(&(snapshot_meta.clone(), data.len())),
                         )?;
                     }
                     Write::Committed => {}
-                    Write::Proof(proof) => put("peer-dead", encoding.encode_value(proof))?,
+                    Write::Proof(proof) => put("peer-dead", codec::encode(proof))?,
                     Write::SoleVoter {
                         vote,
                         index,
                         entry,
                         proof,
                     } => {
-                        put("vote", encoding.encode_value(vote))?;
+                        put("vote", codec::encode(vote))?;
                         log.insert(*index, add_checksum(&entry_label(*index), entry).as_slice())?;
-                        put("peer-dead", encoding.encode_value(proof))?;
+                        put("peer-dead", codec::encode(proof))?;
                     }
                 }
             }
@@ -127,43 +123,12 @@ impl Commit<'_> {
     }
 }
 
-/// Returns all format 1 records re-encoded in format 2, plus the header that declares the format.
-fn reencode_as_protobuf(
-    meta: &impl ReadableTable<&'static str, &'static [u8]>,
-) -> Result<Vec<(&'static str, Vec<u8>)>, redb::Error> {
-    type Rewrite = fn(&[u8]) -> Result<Vec<u8>, String>;
-    fn rewrite<T: DeserializeOwned + Protobuf>(content: &[u8]) -> Result<Vec<u8>, String> {
-        codec::decode_any::<T>(content).map(|value| codec::encode(&value))
-    }
-    let records: [(&'static str, Rewrite); 6] = [
-        ("identity", rewrite::<Identity>),
-        ("vote", rewrite::<Vote>),
-        ("committed", rewrite::<LogId>),
-        ("purged", rewrite::<LogId>),
-        ("snapshot", rewrite::<(SnapshotMeta, usize)>),
-        ("peer-dead", rewrite::<TwoNodeRecord>),
-    ];
-    let mut reencoded = vec![(
-        "head",
-        codec::encode_format_header(RecordEncoding::Protobuf.format_number()),
-    )];
-    for (name, rewrite) in records {
-        let Some(value) = meta.get(name)? else {
-            continue;
-        };
-        let content = verify_checksum(name, value.value()).and_then(rewrite);
-        let content = content.map_err(|why| redb::Error::Corrupted(format!("`{name}`: {why}")))?;
-        reencoded.push((name, content));
-    }
-    Ok(reencoded)
-}
-
-/// A loaded store: its identity, latest commit number, encoding and contents.
+/// A loaded store: its identity, latest commit number and contents.
 pub(super) struct LoadedStore {
     pub(super) db: Database,
     pub(super) identity: Identity,
     pub(super) commit_number: u64,
-    pub(super) encoding: RecordEncoding,
+    pub(super) has_header: bool,
     pub(super) contents: Contents,
 }
 
@@ -189,7 +154,7 @@ pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
 
 /// Reads and verifies an open database. `path` names it in errors.
 pub(super) fn read_database(path: &Path, mut db: Database) -> Result<LoadedStore, Error> {
-    let encoding = read_encoding(path, &db)?;
+    let has_header = check_header(path, &db)?;
     match db.check_integrity() {
         Ok(true) => {}
         Ok(false) => {
@@ -285,29 +250,27 @@ pub(super) fn read_database(path: &Path, mut db: Database) -> Result<LoadedStore
         db,
         identity,
         commit_number,
-        encoding,
+        has_header,
         contents,
     })
 }
 
-/// Reads the store's encoding. This comes first, since a newer store may contain anything.
-fn read_encoding(path: &Path, db: &Database) -> Result<RecordEncoding, Error> {
+/// Checks the store's format, and returns whether it has a header. This comes first, since a newer
+/// store may contain anything.
+fn check_header(path: &Path, db: &Database) -> Result<bool, Error> {
     let fail = |e: redb::Error| classify_read_error(path, &e);
     let txn = db.begin_read().map_err(|e| fail(e.into()))?;
     let table = txn.open_table(META_TABLE).map_err(|e| fail(e.into()))?;
     let Some(head) = table.get("head").map_err(|e| fail(e.into()))? else {
-        return Ok(RecordEncoding::Json);
+        return Ok(false);
     };
     let content = verify_checksum("head", head.value()).and_then(codec::peek_format_number);
     let format = content.map_err(|detail| corruption_error(path, "record `head`", &detail))?;
-    RecordEncoding::from_format_number(format).ok_or_else(|| {
-        let supported = RecordEncoding::Protobuf.format_number();
-        newer_format_error(
-            path,
-            "it",
-            &format!("format {format}, this release supports {supported}"),
-        )
-    })
+    if format > codec::FORMAT {
+        let detail = format!("format {format}, this release supports {}", codec::FORMAT);
+        return Err(newer_format_error(path, "it", &detail));
+    }
+    Ok(true)
 }
 
 fn decode_meta_field<T: DeserializeOwned + Protobuf>(
@@ -316,7 +279,7 @@ fn decode_meta_field<T: DeserializeOwned + Protobuf>(
     name: &str,
 ) -> Result<Option<T>, Error> {
     meta.get(name)
-        .map(|content| codec::decode_any(content))
+        .map(|content| decode_any(content))
         .transpose()
         .map_err(|why| newer_format_error(path, &format!("record `{name}`"), &why))
 }
@@ -326,8 +289,7 @@ pub(super) fn decode_entry(path: &Path, index: u64, sealed: &[u8]) -> Result<Ent
     let name = entry_label(index);
     let content =
         verify_checksum(&name, sealed).map_err(|detail| corruption_error(path, &name, &detail))?;
-    let entry: Entry =
-        codec::decode_any(content).map_err(|why| newer_format_error(path, &name, &why))?;
+    let entry: Entry = decode_any(content).map_err(|why| newer_format_error(path, &name, &why))?;
     if entry.log_id.index != index {
         let detail = format!("it contains entry {} instead", entry.log_id.index);
         return Err(corruption_error(path, &name, &detail));
@@ -416,11 +378,23 @@ fn put_for_tests(dir: &Path, name: &'static str, content: &[u8]) {
 #[cfg(test)]
 pub(super) fn purge_without_snapshot(dir: &Path, index: u64) {
     let upto = openraft::testing::log_id::<crate::terms::NodeId>(1, crate::terms::NodeId(0), index);
+    put_for_tests(dir, "purged", &codec::encode::<LogId>(&upto));
+}
+
+/// Rewrites the store's identity as the releases up to `ea75f568` created it.
+#[cfg(test)]
+pub(super) fn set_json_format(dir: &Path, identity: &Identity) {
     put_for_tests(
         dir,
-        "purged",
-        &RecordEncoding::Json.encode_value::<LogId>(&upto),
+        "identity",
+        &serde_json::to_vec(identity).expect("JSON"),
     );
+    let db = Database::open(dir.join("raft.redb")).expect("opened");
+    let txn = db.begin_write().expect("transaction started");
+    let mut meta = txn.open_table(META_TABLE).expect("present");
+    meta.remove("head").expect("written");
+    drop(meta);
+    txn.commit().expect("written");
 }
 
 /// Gives the store an unknown future format.

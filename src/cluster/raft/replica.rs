@@ -12,12 +12,11 @@ use std::time::Duration;
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
 
-use super::codec::{self, RecordEncoding};
+use super::codec;
 use super::handle::Inner;
 use super::network::{Message, Reply, decode, encode};
 use super::two_node::Phase;
 use super::type_config::Entry;
-use super::types::Level;
 use crate::clock::Mono;
 use crate::progress_wire::{Fetch, Fetched, Snapshot};
 use crate::terms::{NodeId, Term};
@@ -79,7 +78,6 @@ impl Inner {
     /// A sole voter's peer has nothing newer, unless both have continued alone by mistake.
     fn needs_replica(&self) -> bool {
         self.is_store_stalled(STALL_MS)
-            && self.state.borrow().level() >= Level::OWNERSHIP
             && self.two_node.phase() != Phase::Alone
             && !self.leadership.borrow().mine
     }
@@ -114,12 +112,10 @@ impl Inner {
         reported.filter(|(term, _)| term.0 >= own_term)
     }
 
-    /// A peer of an earlier release sends an empty response.
     pub(super) async fn send_fetch(&self, peer: NodeId, request: &Fetch) -> Option<Fetched> {
-        let encoding = self.log.encoding();
-        let message = encode(encoding, &Message::Barrier, &request.encode_to_vec());
+        let message = encode(&Message::Barrier, &request.encode_to_vec());
         let response = self.transport.raft(peer, message).await.ok()?;
-        let (_, appended, _) = decode::<Reply>(&response).ok()?;
+        let (_, appended) = decode::<Reply>(&response).ok()?;
         Fetched::decode(appended).ok()
     }
 
@@ -152,12 +148,7 @@ impl Inner {
     }
 
     /// Responds to a [`Fetch`].
-    pub(super) async fn serve_fetch(
-        &self,
-        peer: NodeId,
-        request: &[u8],
-        encoding: RecordEncoding,
-    ) -> Vec<u8> {
+    pub(super) async fn serve_fetch(&self, peer: NodeId, request: &[u8]) -> Vec<u8> {
         let request = Fetch::decode(request).unwrap_or_default();
         let call_back_failed = request.call_back && !self.test_connection(peer, false).await;
         let leadership = *self.leadership.borrow();
@@ -193,6 +184,6 @@ impl Inner {
                 }
             }
         }
-        encode(encoding, &Reply::NotLeader(None), &fetched.encode_to_vec())
+        encode(&Reply::NotLeader(None), &fetched.encode_to_vec())
     }
 }

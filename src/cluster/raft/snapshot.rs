@@ -1,12 +1,11 @@
 //! Serialization of the replicated state, used at startup and to catch up a node that is too far
 //! behind.
 //!
-//! A level 1 cluster writes JSON, which all its members can read; from level 2 on it writes
-//! protobuf (`codec/`). Both start with a format number, which is read first.
+//! A snapshot starts with a format number, which is read first.
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use uuid::Uuid;
 
 use super::codec;
@@ -14,17 +13,15 @@ use super::confirmed_commit::UnconfirmedChange;
 use super::dedup::Dedup;
 use super::history::History;
 use super::state::State;
+use super::stored::json;
 use super::types::{AuthorityRecord, Credential, Level, Member, TokenRecord};
 use crate::cib::Cib;
 use crate::files::{add_checksum, verify_checksum};
 use crate::terms::{NodeId, Term};
 use crate::xml::{Limits, write::compact};
 
-/// The newest format that this release supports: 1 is JSON, 2 is protobuf.
-const LATEST_FORMAT: u32 = 2;
-
-/// The serialized form of the state.
-#[derive(Serialize, Deserialize)]
+/// The serialized form of the state. The serde names are those of format 1.
+#[derive(Deserialize)]
 pub(super) struct SnapshotState {
     pub(super) format: u32,
     pub(super) name: String,
@@ -43,7 +40,7 @@ pub(super) struct SnapshotState {
     pub(super) credentials: Vec<(NodeId, Credential)>,
     #[serde(default)]
     pub(super) authorities: Vec<AuthorityRecord>,
-    /// Not stored in JSON, which is written only at level 1.
+    /// Format 1 was written only at level 1.
     #[serde(skip)]
     pub(super) level: Level,
 }
@@ -61,9 +58,8 @@ pub(crate) enum SnapshotReadError {
 
 /// Serializes the whole state for a snapshot.
 pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
-    let uses_protobuf = state.level() >= Level::PROTOBUF;
     let saved = SnapshotState {
-        format: if uses_protobuf { 2 } else { 1 },
+        format: codec::FORMAT,
         name: state.name.clone(),
         uuid: state.uuid,
         cib: compact(state.cib.root()),
@@ -82,11 +78,7 @@ pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
         authorities: state.authorities.to_vec(),
         level: state.level(),
     };
-    let content = match uses_protobuf {
-        true => codec::encode(&saved),
-        false => serde_json::to_vec(&saved).expect("our types have only string map keys"),
-    };
-    add_checksum("snapshot", &content)
+    add_checksum("snapshot", &codec::encode(&saved))
 }
 
 /// Checks that this release can read a snapshot, decoding only its header.
@@ -94,37 +86,22 @@ pub(crate) fn check_format(bytes: &[u8]) -> Result<(), SnapshotReadError> {
     verified_content(bytes).map(|_| ())
 }
 
-/// Returns a snapshot's verified content and its format number.
-fn verified_content(bytes: &[u8]) -> Result<(&[u8], u32), SnapshotReadError> {
-    #[derive(Deserialize)]
-    struct Head {
-        format: u32,
-    }
+/// Returns a snapshot's verified content.
+fn verified_content(bytes: &[u8]) -> Result<&[u8], SnapshotReadError> {
     let content = verify_checksum("snapshot", bytes).map_err(SnapshotReadError::Damaged)?;
-    let format = match codec::is_json(content) {
-        true => serde_json::from_slice(content)
-            .map(|head: Head| head.format)
-            .map_err(|e| e.to_string()),
-        false => codec::peek_format_number(content),
-    };
-    let format = format.map_err(SnapshotReadError::Newer)?;
-    if format > LATEST_FORMAT {
-        let why = format!("format {format}, this release supports {LATEST_FORMAT}");
+    let format = json::snapshot_format(content).map_err(SnapshotReadError::Newer)?;
+    if format > codec::FORMAT {
+        let why = format!("format {format}, this release supports {}", codec::FORMAT);
         return Err(SnapshotReadError::Newer(why));
     }
-    Ok((content, format))
+    Ok(content)
 }
 
 /// Restores the state from a snapshot. The index and term are not part of it.
 pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), SnapshotReadError> {
-    let (content, format) = verified_content(bytes)?;
+    let content = verified_content(bytes)?;
     // The digest matches, so anything that fails to decode comes from a newer release.
-    let saved: SnapshotState = match format {
-        1 => {
-            serde_json::from_slice(content).map_err(|e| SnapshotReadError::Newer(e.to_string()))?
-        }
-        _ => codec::decode(content).map_err(SnapshotReadError::Newer)?,
-    };
+    let saved: SnapshotState = json::decode_any(content).map_err(SnapshotReadError::Newer)?;
     if saved.level > Level::MAX_SUPPORTED {
         let why = format!(
             "level {}, this release supports {}",
@@ -187,17 +164,5 @@ mod tests {
             restore(&damaged),
             Err(SnapshotReadError::Damaged(_))
         ));
-    }
-
-    #[test]
-    fn level_1_snapshot_is_readable_by_older_releases() {
-        let bytes = save(&State::default(), &Dedup::default());
-        let content = verify_checksum("snapshot", &bytes).expect("intact");
-        let json: serde_json::Value = serde_json::from_slice(content).expect("JSON");
-        assert_eq!(json["format"], 1);
-        assert!(
-            json.get("level").is_none(),
-            "older releases do not know this key"
-        );
     }
 }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::AffectedObject;
 use super::addresses;
-use super::cluster_level::{self, has_lifecycle};
+use super::cluster_level;
 use super::confirmed_commit::{CONFIRM_TIMEOUT_RANGE_S, UnconfirmedChange};
 use super::credentials;
 use super::dedup::Dedup;
@@ -97,7 +97,7 @@ pub(crate) fn apply(
     let members = Arc::clone(&state.members);
     let stale_term = write.term.filter(|write_term| *write_term != term);
     let rollback =
-        (!ownership::is_trusted(&write) && state.tracks_ownership()).then(|| state.clone());
+        (!ownership::is_trusted(&write) && state.has_level_3_rules()).then(|| state.clone());
     let (mut outcome, mut patch) = match &write.body {
         // The leader of an earlier term may have missed later writes, so its write may be stale.
         // // rules/safety S7
@@ -109,7 +109,7 @@ pub(crate) fn apply(
             (rejected_outcome(CrmExit::OLD, message), None)
         }
         WriteBody::Cib(command)
-            if has_lifecycle(state)
+            if state.has_level_4_rules()
                 && ownership::is_trusted(&write)
                 && let Some(entry) = Entry::read(command) =>
         {
@@ -233,7 +233,7 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             }
             // Below level 3, drop the tokens that expire at least a week before the new token
             // does, even if they are still valid. From level 3, the issuer drops expired tokens.
-            let keeps_all = state.level() >= Level::OWNERSHIP;
+            let keeps_all = state.has_level_3_rules();
             let tokens = Arc::make_mut(&mut state.tokens);
             tokens.retain(|_, old| keeps_all || old.expires_s + 7 * 86_400 > token.expires_s);
             tokens.insert(token.hash.clone(), token.clone());
@@ -422,7 +422,7 @@ fn apply_join(
 ) -> (Outcome, Option<Patch>) {
     let refuse = |exit, message| (rejected_outcome(exit, message), None);
     let reusable = state.reusable_token(hash);
-    let reusable = reusable.filter(|_| state.has_reusable_tokens());
+    let reusable = reusable.filter(|_| state.has_level_3_rules());
     let Some(token) = reusable.or_else(|| state.tokens.get(hash)) else {
         let message = format!("this cluster does not know the token: {NEW_TOKEN_HINT}");
         return refuse(CrmExit::INSUFFICIENT_PRIV, message);
@@ -613,7 +613,7 @@ fn node_entry_command(state: &State, member: &Member, now_s: i64) -> Command {
     let entry = entry.with("id", &id).with("uname", member.name.as_str());
     let drop = |node: &&Element| Command::delete("nodes", node.without_children());
     let mut commands: Vec<Command> = same.iter().map(drop).collect();
-    if state.level() >= Level::OWNERSHIP {
+    if state.has_level_3_rules() {
         // After a forced quorum, a former member has a status entry without a name.
         let status = state.cib.status();
         let entries = same
@@ -652,7 +652,7 @@ fn apply_cib_as(state: &mut State, command: &Command, origin: &Origin) -> (Outco
     let before = std::mem::replace(&mut state.cib, applied.cib);
     if let Some(patch) = patch.as_ref().filter(|patch| patch.configuration_changed()) {
         let mut objects = AffectedObject::from_patch(patch);
-        if state.level() >= Level::OWNERSHIP {
+        if state.has_level_3_rules() {
             AffectedObject::mark_regrouped(&mut objects, &before, &state.cib);
         }
         let configuration = state

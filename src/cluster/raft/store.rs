@@ -12,7 +12,6 @@ use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
@@ -20,7 +19,6 @@ use redb::{Database, ReadableDatabase};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::codec::RecordEncoding;
 use super::records::{self, Commit, LoadedStore};
 use super::store_health::{SpaceReserve, StoreHealth};
 use super::two_node::TwoNodeRecord;
@@ -69,8 +67,7 @@ pub(crate) enum Write {
     /// Deletes the entries up to and including this one.
     Purge(LogId),
     Snapshot(SnapshotMeta, Arc<Vec<u8>>),
-    /// Writes only what every database commit includes: the Raft commit index and the store's
-    /// encoding.
+    /// Writes only what every database commit includes: the Raft commit index.
     Committed,
     /// Persists the proof of the peer's death before acting on it (`two_node`).
     Proof(TwoNodeRecord),
@@ -101,8 +98,6 @@ struct Inner {
     /// The Raft commit index, persisted with the next database commit. If a crash loses the latest
     /// value, the only effect is a slower startup.
     committed: Arc<Mutex<Option<LogId>>>,
-    /// Whether records are encoded as protobuf, now or from the next commit on.
-    uses_protobuf: Arc<AtomicBool>,
     /// The reason why a snapshot was rejected. Deferred writes that wait for that snapshot fail
     /// with this error (`write_order.rs`).
     snapshot_rejection: Arc<Mutex<Option<Error>>>,
@@ -195,7 +190,7 @@ impl Store {
             db,
             identity,
             commit_number,
-            encoding,
+            has_header,
             contents,
         } = loaded;
         if let Some(recorded) = read_tail(&*tail)
@@ -216,7 +211,6 @@ impl Store {
         let db = Arc::new(Mutex::new(Some(Arc::new(db))));
         let health = Arc::<StoreHealth>::default();
         let committed = Arc::new(Mutex::new(contents.committed));
-        let uses_protobuf = Arc::new(AtomicBool::new(encoding == RecordEncoding::Protobuf));
         let snapshot_rejection = Arc::new(Mutex::new(None));
         let covered = contents.snapshot.as_ref();
         let covered = covered.and_then(|(meta, _)| meta.last_log_id);
@@ -234,8 +228,7 @@ impl Store {
             commit_number,
             tail,
             committed: Arc::clone(&committed),
-            encoding,
-            uses_protobuf: Arc::clone(&uses_protobuf),
+            has_header,
             sequencer: WriteSequencer::new(covered, contents.last.map(|id| id.index)),
             snapshot_rejection: Arc::clone(&snapshot_rejection),
             #[cfg(test)]
@@ -249,7 +242,6 @@ impl Store {
             jobs: Mutex::new(Some(jobs)),
             writer: Mutex::new(None),
             committed,
-            uses_protobuf,
             snapshot_rejection,
             #[cfg(test)]
             faults,
@@ -309,22 +301,6 @@ impl Store {
         );
         rx.await
             .unwrap_or_else(|_| Err(Error::Stopped("its store is closed".into())))
-    }
-
-    /// Returns the encoding of new records.
-    pub(crate) fn encoding(&self) -> RecordEncoding {
-        match self.inner.uses_protobuf.load(Ordering::SeqCst) {
-            true => RecordEncoding::Protobuf,
-            false => RecordEncoding::Json,
-        }
-    }
-
-    /// Upgrades the store to protobuf with the next commit, once the cluster level allows it. This
-    /// cannot be undone.
-    pub(crate) fn upgrade_encoding(&self) {
-        if !self.inner.uses_protobuf.swap(true, Ordering::SeqCst) {
-            self.write(Write::Committed, Box::new(|_| {}));
-        }
     }
 
     /// Reports that a snapshot was rejected after openraft purged the log for it. The writes that
@@ -401,13 +377,11 @@ fn load_database(path: &Path) -> Result<LoadedStore, Error> {
 
 /// Makes the first commit to a new database.
 pub(super) fn write_identity(db: &Database, identity: &Identity) -> Result<(), redb::Error> {
-    // Start with JSON: a new member may be joining a cluster that includes older releases.
     let first = Commit {
         number: 1,
         writes: &[],
         committed: None,
-        encoding: RecordEncoding::Json,
-        upgrades_encoding: false,
+        has_header: false,
     };
     first.write(db, Some(identity))
 }
@@ -439,9 +413,8 @@ pub(super) struct Writer {
     commit_number: u64,
     tail: Box<dyn FileExt + Send>,
     committed: Arc<Mutex<Option<LogId>>>,
-    /// The current on-disk encoding.
-    encoding: RecordEncoding,
-    uses_protobuf: Arc<AtomicBool>,
+    /// False until the first commit has converted a store of an earlier release.
+    has_header: bool,
     sequencer: WriteSequencer,
     snapshot_rejection: Arc<Mutex<Option<Error>>>,
     #[cfg(test)]
@@ -547,7 +520,7 @@ impl Writer {
             return Err(corruption_error(&self.path, &record, detail));
         }
         self.tail = Box::new(open_tail(self.path.parent().unwrap_or(&self.path))?);
-        (self.commit_number, self.encoding) = (loaded.commit_number, loaded.encoding);
+        (self.commit_number, self.has_header) = (loaded.commit_number, loaded.has_header);
         self.reserve = SpaceReserve::new(&self.path);
         self.health.record_opened(&self.path);
         *self.db.lock().expect("no panic while held") = Some(Arc::new(loaded.db));
@@ -562,18 +535,11 @@ impl Writer {
             .wait_or_fail()
             .map_err(|e| disk_error("write to", &self.path, &e))?;
         let committed = *self.committed.lock().expect("no panic while held");
-        // Entries are encoded when they are appended, before they reach this thread. The store is
-        // therefore upgraded no later than in the commit that writes its first protobuf entry.
-        let encoding = match self.uses_protobuf.load(Ordering::SeqCst) {
-            true => RecordEncoding::Protobuf,
-            false => RecordEncoding::Json,
-        };
         let commit = Commit {
             number: self.commit_number + 1,
             writes,
             committed: committed.as_ref(),
-            encoding,
-            upgrades_encoding: encoding != self.encoding,
+            has_header: self.has_header,
         };
         let write = || commit.write(&db, None);
         let began_us = clock::boot_us();
@@ -589,7 +555,7 @@ impl Writer {
         }
         let took_us = clock::boot_us().saturating_sub(began_us);
         counts::DISK_SYNC.observe_duration(Duration::from_micros(took_us));
-        (self.commit_number, self.encoding) = (self.commit_number + 1, encoding);
+        (self.commit_number, self.has_header) = (self.commit_number + 1, true);
         // Only log a failure: the tail file is not needed until the next start, and a full disk
         // must not stop a node whose log write succeeded.
         if let Err(e) = write_tail(&*self.tail, self.incarnation, self.commit_number) {

@@ -288,6 +288,7 @@ impl Inner {
             Some((term, leader)) => (term, Some(leader)),
             None => (Term(metrics.current_term), metrics.current_leader),
         };
+        let leader = leader.filter(|_| self.has_current_level());
         let now = Leadership {
             term,
             leader: leader
@@ -342,7 +343,7 @@ impl Inner {
         Mono::now().since(last_contact) > timing.election_ms + (voters + 2) * timing.stagger_ms
     }
 
-    fn is_established_leader(&self, metrics: &Metrics) -> bool {
+    pub(super) fn is_established_leader(&self, metrics: &Metrics) -> bool {
         let own_term = metrics.last_applied.as_ref().map(term_of) == Some(metrics.current_term);
         let timing = self.config.timing;
         let ack_timeout_ms =
@@ -396,7 +397,6 @@ impl Inner {
         self.publish_leadership();
         let reply = send_request(
             self.transport.as_ref(),
-            self.log.encoding(),
             to,
             &Message::TransferLeadership,
             &[],

@@ -19,7 +19,6 @@ use openraft::{EmptyNode, RaftSnapshotBuilder as _};
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use super::codec::RecordEncoding;
 use super::log::Log;
 use super::machine::Machine;
 use super::network::{ConnectionFactory, Reply, encode};
@@ -69,7 +68,7 @@ impl Transport for DeposingFollower {
     async fn raft(&self, _: NodeId, _: Vec<u8>) -> Result<Vec<u8>, TransportError> {
         let response = AppendEntriesResponse::HigherVote(Vote::new(9, NodeId(2)));
         let reply = Reply::Append(Ok(response));
-        Ok(encode(RecordEncoding::Json, &reply, &[]))
+        Ok(encode(&reply, &[]))
     }
 
     fn members(&self, _: &BTreeMap<NodeId, Member>) {}

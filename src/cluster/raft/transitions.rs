@@ -1,9 +1,8 @@
-//! Proposes lifecycle transitions, and selects the writes that lower cluster levels use instead.
+//! Proposes lifecycle transitions.
 
-use super::cluster_level::has_lifecycle;
 use super::handle::Raft;
 use super::ownership::EXECUTOR_CLIENTS;
-use super::state::{State, membership_change, voting_members};
+use super::state::{State, voting_members};
 use super::types::{Error, WriteResponse};
 use crate::cib::{Command, Origin};
 use crate::clock::wall_s;
@@ -29,7 +28,7 @@ pub async fn propose_transition(
     raft.propose(trusted_command(transition).at(wall_s())).await
 }
 
-/// Returns this node's write to its own `node_state`. From level 4, it is void once another
+/// Returns this node's write to its own `node_state`. It is void once another
 /// incarnation has joined.
 pub fn own_state_command(
     raft: &Raft,
@@ -46,15 +45,11 @@ pub fn own_state_command(
         client: EXECUTOR_CLIENTS[0].into(),
         ..Origin::default()
     };
-    let command = match has_lifecycle(&state) {
-        true => transition(me, joined_incarnation(&state.cib, me)).with(vec![command]),
-        false => command,
-    };
+    let command = transition(me, joined_incarnation(&state.cib, me)).with(vec![command]);
     command.from(origin).at(wall_s())
 }
 
 /// Takes a member's vote away or removes it, unless the voters have changed since `checked`.
-/// Below level 4, the change is unconditional.
 ///
 /// # Errors
 /// As for [`Raft::write`].
@@ -64,17 +59,12 @@ pub async fn remove_vote(
     node: NodeId,
     removal: VoteRemoval,
 ) -> Result<WriteResponse, Error> {
-    if has_lifecycle(checked) {
-        let voters = voting_members(checked);
-        let transition = Transition::RemoveVote {
-            node,
-            removal,
-            voters,
-        };
-        return propose_transition(raft, &transition).await;
-    }
-    raft.change(membership_change(node, removal, wall_s()))
-        .await
+    let transition = Transition::RemoveVote {
+        node,
+        removal,
+        voters: voting_members(checked),
+    };
+    propose_transition(raft, &transition).await
 }
 
 #[cfg(test)]

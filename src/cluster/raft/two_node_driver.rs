@@ -597,14 +597,7 @@ impl Inner {
             (self.own_hello(&protocol), protocol.sent)
         };
         let message = Message::Hello(request);
-        let Ok(reply) = send_request(
-            self.ungated_transport.as_ref(),
-            self.log.encoding(),
-            peer,
-            &message,
-            &[],
-        )
-        .await
+        let Ok(reply) = send_request(self.ungated_transport.as_ref(), peer, &message, &[]).await
         else {
             return false;
         };

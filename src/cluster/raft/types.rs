@@ -39,7 +39,8 @@ impl ClientWrite {
         Self::new(client, seq, WriteBody::Cluster(change))
     }
 
-    fn new(client: Uuid, seq: u64, body: WriteBody) -> Self {
+    /// Creates a write of either kind.
+    pub fn new(client: Uuid, seq: u64, body: WriteBody) -> Self {
         Self {
             client,
             seq,
@@ -100,9 +101,8 @@ pub enum ClusterChange {
         addresses: Vec<SocketAddr>,
         /// SHA-256 of the node's public key. A retry with the same key gets the same response.
         key: String,
-        /// The highest level that the joining node supports. This field is written and checked only
-        /// if all members run a release that has the field.
-        #[serde(default, skip_serializing_if = "Level::is_first")]
+        /// The highest level that the joining node supports.
+        #[serde(default)]
         speaks: Level,
     },
     /// Enrols a remote node that presented a remote token. It does not become a member and gets no
@@ -162,12 +162,11 @@ pub enum ClusterChange {
         /// Unix time on the requesting node, in seconds.
         now_s: i64,
     },
-    /// Raises the cluster level from this entry on. Written only once every member's release
-    /// supports this variant.
+    /// Raises the cluster level from this entry on.
     Raise {
         /// The new level.
         level: Level,
-        /// The level that each member reported.
+        /// The level that each member supports.
         speaks: Vec<(NodeId, Level)>,
     },
 }
@@ -241,22 +240,16 @@ pub enum KeyChange {
 pub struct Level(pub u32);
 
 impl Level {
-    /// The initial level. Releases that predate cluster levels support only this level, so the
-    /// leader cannot raise the level while any member runs such a release.
+    /// The level at the beginning of every log.
     pub const FIRST: Self = Self(1);
-    /// Entries, votes and snapshots are encoded as protobuf, on disk and between nodes.
+    /// Entries, votes and snapshots are protobuf, and validation is lenient.
     pub const PROTOBUF: Self = Self(2);
-    /// The status section holds the ownership record, and leases carry the node's lease-expiry
-    /// policy. The encoding on disk is that of [`Self::PROTOBUF`].
+    /// The status section holds the ownership record.
     pub const OWNERSHIP: Self = Self(3);
-    /// The highest level that this release supports.
-    pub const MAX_SUPPORTED: Self = Self(crate::lifecycle::LEVEL);
-
-    /// Returns whether this is the initial level, which serialization omits. Takes a reference
-    /// because serde requires one.
-    pub(super) fn is_first(&self) -> bool {
-        *self == Self::FIRST
-    }
+    /// The log orders lifecycle transitions.
+    pub const LIFECYCLE: Self = Self(4);
+    /// The level at which this release runs.
+    pub const MAX_SUPPORTED: Self = Self::LIFECYCLE;
 }
 
 impl Default for Level {

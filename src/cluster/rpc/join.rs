@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::ca::{self, CertificateSpec, ClusterCa, KeyAndCsr};
-use super::join_tokens::{JoinTokenSpec, require_reusable_tokens};
+use super::join_tokens::JoinTokenSpec;
 use super::node::{create_data_dir, read_text_file, write_private_file};
 use super::remote_enrollment::EnrollmentResponse;
 use super::wire::peer_client::PeerClient;
@@ -245,7 +245,7 @@ pub(super) struct JoinAccepted {
     /// gets the key and can therefore admit nodes. This is acceptable because those members are
     /// fully trusted anyway.
     ca_key: Option<String>,
-    /// The timing profile of the admitting member. Older releases do not send it.
+    /// The timing profile of the admitting member.
     #[serde(default)]
     profile: Profile,
 }
@@ -332,13 +332,7 @@ impl JoinHandler {
     ) -> Result<short_token::ResolveResponse, Error> {
         // The local copy may be stale.
         let state = raft.barrier().await?;
-        if state.uuid.is_none() {
-            return Err(Error::Refused {
-                exit: CrmExit::QUORUM,
-                message: "the cluster is still starting: retry, or use `systole join --wait`"
-                    .into(),
-            });
-        }
+        require_founded(&state)?;
         let (authority, _) = self.signing_ca(&state)?;
         self.failed_attempts
             .resolve(&state, &authority.fingerprint(), resolve)
@@ -370,40 +364,26 @@ impl JoinHandler {
         let key = ca::csr_key_fingerprint(&request)?;
         // Check that this member can sign before consuming the token.
         self.signing_ca(&raft.local())?;
-        let (hash, local) = (JoinToken::hash(&join_request.secret), raft.local());
-        if local.reusable_token(&hash).is_some() {
-            // A new cluster has its pre-shared token before its leader has raised the level.
-            // `join --wait` retries on this exit status.
-            require_reusable_tokens(&local, CrmExit::QUORUM)?;
-        }
-        let now_s = clock::wall_s();
-        let join = |level| ClusterChange::Join {
-            hash: hash.clone(),
-            now_s,
-            name: join_request.name.clone(),
-            addresses: join_request.addresses.clone(),
-            key: key.clone(),
-            speaks: level,
+        // A pre-shared token exists before the first member does.
+        require_founded(&raft.local())?;
+        let join = ClusterChange::Join {
+            hash: JoinToken::hash(&join_request.secret),
+            now_s: clock::wall_s(),
+            name: join_request.name,
+            addresses: join_request.addresses,
+            key,
+            speaks: join_request.speaks,
         };
-        // Cap the joining node's advertised level at the cluster level, because members on older
-        // releases do not know higher levels.
-        let capped_level = || join_request.speaks.min(raft.local().level());
-        let mut level = capped_level();
-        let id = loop {
-            match propose(raft, join(level)).await? {
-                Outcome::Joined { id } => break id,
-                // The cluster level rose in the meantime, so retry with the higher level.
-                _ if capped_level() > level => level = capped_level(),
-                other => {
-                    return Err(Error::Refused {
-                        exit: other.exit(),
-                        message: other.message().unwrap_or_default(),
-                    });
-                }
+        let id = match propose(raft, join).await? {
+            Outcome::Joined { id } => id,
+            other => {
+                return Err(Error::Refused {
+                    exit: other.exit(),
+                    message: other.message().unwrap_or_default(),
+                });
             }
         };
-        raft.record_new_member(id, now_s).await?;
-        let state = raft.local();
+        let state = raft.barrier().await?;
         let role = state
             .members
             .get(&id)
@@ -427,6 +407,14 @@ impl JoinHandler {
             profile: self.profile,
         })
     }
+}
+
+/// Fails until the cluster's first member is recorded. `join --wait` retries on the exit status.
+fn require_founded(state: &State) -> Result<(), Error> {
+    state.uuid.map(drop).ok_or_else(|| Error::Refused {
+        exit: CrmExit::QUORUM,
+        message: "the cluster is still starting: retry, or use `systole join --wait`".into(),
+    })
 }
 
 /// Proposes a change for a client that has presented only a token secret. A change that would be

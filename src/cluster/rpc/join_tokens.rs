@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::ShortCode;
 use super::{AdminRequest, CommonAdminHandler, Error, JoinToken, Question, tls};
 use crate::clock;
-use crate::raft::{ClusterChange, MemberRole, Raft, State, TokenRecord};
+use crate::raft::{ClusterChange, MemberRole, Raft, TokenRecord};
 use crate::terms::{CrmExit, NodeName};
 
 /// The name of the admin call.
@@ -191,8 +191,7 @@ pub(super) async fn issue(
 ) -> Result<(JoinToken, TokenRecord), Error> {
     let state = raft.barrier().await?;
     match &spec.kind {
-        JoinTokenKind::SingleUse => {}
-        JoinTokenKind::Reusable => require_reusable_tokens(&state, CrmExit::UNSATISFIED)?,
+        JoinTokenKind::SingleUse | JoinTokenKind::Reusable => {}
         JoinTokenKind::Remote(name) => {
             super::join::check_name(name)?;
             super::remote_enrollment::check_name_unused(&state, name)?;
@@ -211,18 +210,6 @@ pub(super) async fn issue(
     }
     commit(raft, ClusterChange::AddToken(record.clone())).await?;
     Ok((token, record))
-}
-
-/// Fails with the status `exit` if the cluster level does not allow reusable tokens yet.
-pub(super) fn require_reusable_tokens(state: &State, exit: CrmExit) -> Result<(), Error> {
-    if state.has_reusable_tokens() {
-        return Ok(());
-    }
-    let message = format!(
-        "reusable tokens need cluster level 3, but the level is {}: see `crm cluster status`",
-        state.level()
-    );
-    Err(Error::Refused { exit, message })
 }
 
 async fn commit(raft: &Raft, change: ClusterChange) -> Result<(), Error> {

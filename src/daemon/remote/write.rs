@@ -18,7 +18,7 @@ use crate::cib::{self, Cib, Command, Op, Target};
 use crate::clock::wall_s;
 use crate::executor::{self, Event, Report};
 use crate::node::reports::ReportBatch;
-use crate::raft::{ClientWrite, Level, Raft};
+use crate::raft::{ClientWrite, Raft};
 use crate::result_writer::{self, WriteResult, cleanup_key};
 use crate::rpc::{CommandStamp, ToRemote};
 use crate::terms::{ExecStatus, NodeName, OpKey, RscId, Term, TransitionKey};
@@ -109,7 +109,7 @@ impl ConnectionWriter {
             waiting.retain(|report| !is_already_recorded(&cib, &self.node, report));
             while let Some(mut batch) = ReportBatch::take_next_for(&mut waiting, &identity) {
                 let cib = self.raft.local().cib.clone();
-                batch.is_record_complete = self.raft.local().level() >= Level::OWNERSHIP;
+                batch.is_record_complete = true;
                 let Some(command) = batch.command(&cib, None) else {
                     continue;
                 };

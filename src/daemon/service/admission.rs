@@ -41,14 +41,13 @@ impl Service {
             command.origin.client = format!("{} (client)", command.origin.client);
         }
         let state = self.raft.local();
-        validate_whole_cib(command, state.schema_strictness())?;
+        validate_whole_cib(command)?;
         live_status::preserve_live_status(&state.cib, command)?;
         if may_touch_nodes(command) {
             let running = state.members.values().filter(|m| m.role.runs_resources());
             let running = running.map(|m| (m.id, m.name.clone())).collect();
-            let (was_removed, strictness) = (|id| state.was_removed(id), state.schema_strictness());
-            if let Some(other) =
-                rewrite_for_admission(&state.cib, &running, was_removed, command, strictness)?
+            let was_removed = |id| state.was_removed(id);
+            if let Some(other) = rewrite_for_admission(&state.cib, &running, was_removed, command)?
             {
                 tracing::info!(
                     "a configuration from {} lists different nodes; keeping this cluster's nodes",
@@ -60,8 +59,8 @@ impl Service {
                 **command = other;
             }
         }
-        check_parser_limits(&state.cib, command, state.schema_strictness())?;
-        check_dependency_chains(&state.cib, command, state.schema_strictness())?;
+        check_parser_limits(&state.cib, command)?;
+        check_dependency_chains(&state.cib, command)?;
         check_pair_mode(&state, command, needs_confirmation)?;
         node_addresses::check(&state, command)?;
         Ok(request)
@@ -89,7 +88,7 @@ fn check_pair_mode(
     if command.is_status_only() || !(has_option() || sets_option(command)) {
         return Ok(());
     }
-    let Some(after) = dry_run_cib(&state.cib, command, state.schema_strictness()) else {
+    let Some(after) = dry_run_cib(&state.cib, command) else {
         return Ok(()); // The write will be rejected anyway, with its own error.
     };
     let refusal = |why: &str| (CrmExit::UNSAFE, format!("nothing was changed: {why}"));
@@ -108,11 +107,7 @@ fn check_pair_mode(
 
 /// Rejects a write after which the CIB could not be read back. The input has passed the parser, but
 /// the document that contains it has not.
-fn check_parser_limits(
-    cib: &Cib,
-    command: &Command,
-    strictness: SchemaStrictness,
-) -> Result<(), Failure> {
+fn check_parser_limits(cib: &Cib, command: &Command) -> Result<(), Failure> {
     // Skip the dry run if the result is certain to fit.
     let fits = match (&command.op, &command.input) {
         (Op::Query | Op::Delete | Op::DeleteAll | Op::Erase | Op::Bump, _) => true,
@@ -124,18 +119,14 @@ fn check_parser_limits(
     if fits {
         return Ok(());
     }
-    let Some(after) = dry_run_cib(cib, command, strictness) else {
+    let Some(after) = dry_run_cib(cib, command) else {
         return Ok(()); // The write will be rejected anyway, with its own error.
     };
     extent::check_change(cib.root(), after.root()).map_err(|why| (CrmExit::CONFIG, why))
 }
 
 /// Rejects a write that makes a dependency chain longer than the scheduler supports.
-fn check_dependency_chains(
-    cib: &Cib,
-    command: &Command,
-    strictness: SchemaStrictness,
-) -> Result<(), Failure> {
+fn check_dependency_chains(cib: &Cib, command: &Command) -> Result<(), Failure> {
     fn added(command: &Command) -> usize {
         match &command.op {
             Op::CommitTransaction(parts) => parts.iter().map(added).sum(),
@@ -147,7 +138,7 @@ fn check_dependency_chains(
     if command.is_status_only() || existing() + added(command) <= chains::LIMIT {
         return Ok(());
     }
-    let after = dry_run_cib(cib, command, strictness);
+    let after = dry_run_cib(cib, command);
     let Some(chain) = after.and_then(|after| chains::check(after.root()).err()) else {
         return Ok(());
     };
@@ -192,12 +183,12 @@ fn upgrade_schema(command: &mut Command) {
 /// Validates a whole CIB before it enters the log. A whole CIB can be validated this early because
 /// it does not depend on the current CIB. Partial changes are validated when they are applied,
 /// because this node's copy of the CIB may be stale.
-fn validate_whole_cib(command: &Command, strictness: SchemaStrictness) -> Result<(), Failure> {
+fn validate_whole_cib(command: &Command) -> Result<(), Failure> {
     if let Op::CommitTransaction(parts) = &command.op {
         // Check only the transaction's last command, since it may fix what an earlier command left
         // invalid.
         let last = parts.last();
-        return last.map_or(Ok(()), |part| validate_whole_cib(part, strictness));
+        return last.map_or(Ok(()), validate_whole_cib);
     }
     let (Op::Replace, Target::Whole, Some(input)) = (&command.op, &command.target, &command.input)
     else {
@@ -206,7 +197,7 @@ fn validate_whole_cib(command: &Command, strictness: SchemaStrictness) -> Result
     if !input.is("cib") {
         return Ok(()); // The input is a single object, located by its ID.
     }
-    let violations = schema::check_replicated(&Cib::new(input.clone()), strictness);
+    let violations = schema::check_replicated(&Cib::new(input.clone()), SchemaStrictness::Lenient);
     if violations.is_empty() {
         return Ok(());
     }
@@ -242,9 +233,8 @@ fn rewrite_for_admission(
     running: &BTreeMap<NodeId, NodeName>,
     was_removed: impl Fn(NodeId) -> bool,
     command: &Command,
-    strictness: SchemaStrictness,
 ) -> Result<Option<Command>, Failure> {
-    let outcome = |command: &Command| dry_run_cib(cib, command, strictness);
+    let outcome = |command: &Command| dry_run_cib(cib, command);
     let Some(after) = outcome(command) else {
         return Ok(None); // The write will be rejected anyway, with its own error.
     };
@@ -279,10 +269,10 @@ fn rewrite_for_admission(
 }
 
 /// Returns the CIB that a dry run of the command produces.
-fn dry_run_cib(cib: &Cib, command: &Command, strictness: SchemaStrictness) -> Option<Cib> {
+fn dry_run_cib(cib: &Cib, command: &Command) -> Option<Cib> {
     let mut command = command.clone();
     command.flags.dry_run = true;
-    let applied = cib::apply_with_strictness(cib, &command, strictness);
+    let applied = cib::apply(cib, &command);
     applied.answer.ok()?;
     applied.preview.map(|preview| preview.cib)
 }
@@ -388,9 +378,9 @@ mod tests {
     fn after(command: &Command) -> Result<String, String> {
         let (cib, running) = cluster();
         assert!(may_touch_nodes(command));
-        let (was_removed, strictness) = (|id| id == NodeId(4), SchemaStrictness::Lenient);
-        let other = rewrite_for_admission(&cib, &running, was_removed, command, strictness)
-            .map_err(|(_, why)| why)?;
+        let was_removed = |id| id == NodeId(4);
+        let other =
+            rewrite_for_admission(&cib, &running, was_removed, command).map_err(|(_, why)| why)?;
         let applied = cib::apply(&cib, other.as_ref().unwrap_or(command));
         applied.answer.expect("the admitted write applies");
         Ok(applied
@@ -526,26 +516,16 @@ mod tests {
             ))
         };
         let late = db(r#"<op id="o" name="monitor" interval="10s" timeout="bad"/>"#);
-        assert_eq!(validate_whole_cib(&late, SchemaStrictness::Lenient), Ok(()));
-        let why = validate_whole_cib(&late, SchemaStrictness::Exact)
-            .expect_err("members of an earlier release reject it");
-        assert!(
-            why.0 == CrmExit::CONFIG && why.1.contains("timeout is `bad`"),
-            "{why:?}"
-        );
+        assert_eq!(validate_whole_cib(&late), Ok(()));
         let nameless = db(r#"<op id="o" interval="10s"/>"#);
-        validate_whole_cib(&nameless, SchemaStrictness::Lenient)
-            .expect_err("the operation has no name");
+        validate_whole_cib(&nameless).expect_err("the operation has no name");
         let all = Command::transaction(vec![late, nameless]);
-        validate_whole_cib(&all, SchemaStrictness::Lenient).expect_err("the last part is invalid");
+        validate_whole_cib(&all).expect_err("the last part is invalid");
         // Obsolete syntax, as written by older versions of crmsh or pcs, is converted.
         let master = with(
             r#"<master id="m"><primitive id="db" class="ocf" provider="pacemaker" type="Stateful"/></master>"#,
         );
-        assert_eq!(
-            validate_whole_cib(&master, SchemaStrictness::Lenient),
-            Ok(())
-        );
+        assert_eq!(validate_whole_cib(&master), Ok(()));
     }
 
     #[test]
@@ -554,27 +534,15 @@ mod tests {
         let nodes = cib.section("nodes").expect("the entry exists").to_string();
         let mut command = Command::new(Op::Replace, Target::Whole, Some(whole(&nodes)));
         assert_eq!(
-            rewrite_for_admission(
-                &cib,
-                &running,
-                |_| false,
-                &command,
-                SchemaStrictness::Lenient
-            ),
+            rewrite_for_admission(&cib, &running, |_| false, &command),
             Ok(None)
         );
         // A dry run remains a dry run when its nodes are replaced.
         command.input = Some(whole("<nodes/>"));
         command.flags.dry_run = true;
-        let other = rewrite_for_admission(
-            &cib,
-            &running,
-            |_| false,
-            &command,
-            SchemaStrictness::Lenient,
-        )
-        .expect("the write is admitted")
-        .expect("the write is rewritten");
+        let other = rewrite_for_admission(&cib, &running, |_| false, &command)
+            .expect("the write is admitted")
+            .expect("the write is rewritten");
         assert!(other.flags.dry_run);
         assert!(cib::apply(&cib, &other).preview.is_some());
         assert!(!may_touch_nodes(&Command::modify(

@@ -45,11 +45,8 @@ impl Service {
             queues.add(&[("queue", queue)], waiting as f64);
         }
         let options = crate::clock::effective_options(&cib);
-        let lease_ms = match state.level() >= crate::raft::Level::OWNERSHIP {
-            true => (self.timing)
-                .run_lease_ms(crate::node::loss_timeout_ms(options.as_cib(), &self.timing)),
-            false => self.timing.lease_ms,
-        };
+        let loss_ms = crate::node::loss_timeout_ms(options.as_cib(), &self.timing);
+        let lease_ms = self.timing.run_lease_ms(loss_ms);
         let mut families = counts::read();
         families.push(lease.with(&[], lease_ms as f64 / 1000.0));
         families.push(queues);

@@ -35,12 +35,6 @@ impl Service {
                 "use letters, digits, `-`, `_` and `.`, and start with a letter or digit",
             );
         }
-        if !raft::has_lifecycle(&state) {
-            return refuse(
-                CrmExit::UNSAFE,
-                "this needs cluster level 4; see `crm cluster status`",
-            );
-        }
         if state.trial.is_some() {
             return refuse(
                 CrmExit::UNSAFE,

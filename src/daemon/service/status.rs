@@ -6,6 +6,7 @@ use systole_admin::analysis::pair;
 
 use super::Service;
 use crate::clock::Mono;
+use crate::raft::Level;
 use crate::rpc::ClusterStatus;
 
 impl Service {
@@ -29,28 +30,12 @@ impl Service {
         }
     }
 
-    /// Returns the cluster level. If this node supports a higher level, also returns the reason why
-    /// the cluster level has not been raised.
+    /// Returns the cluster level and, while it is below this release's, what raises it.
     fn level_status(&self) -> serde_json::Value {
-        let current = self.raft.level();
-        let behind = current.behind.iter().map(|(id, level)| {
-            let name = self.member_name(*id);
-            match level {
-                Some(level) => format!("{name} supports level {level}"),
-                None => format!("{name} has not reported its level"),
-            }
-        });
-        let behind: Vec<String> = behind.collect();
-        let blocker = match (current.now < current.ours, current.limit, &behind[..]) {
-            (false, ..) => None,
-            (true, Some(limit), _) => {
-                Some(format!("limited by the cluster option level-limit={limit}"))
-            }
-            // The level is about to be raised.
-            (true, None, []) => None,
-            (true, None, behind) => Some(format!("upgrade all members: {}", behind.join(", "))),
-        };
-        serde_json::json!({ "now": current.now, "ours": current.ours, "waits": blocker })
+        let state = self.raft.local();
+        let waits = (!state.has_current_level())
+            .then_some("start this release on a majority of the voters; the leader then raises it");
+        serde_json::json!({ "now": state.level(), "ours": Level::MAX_SUPPORTED, "waits": waits })
     }
 
     /// Adds the state of the lease, the coordinator and the executor.

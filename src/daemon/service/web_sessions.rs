@@ -4,7 +4,6 @@
 use super::Service;
 use crate::clock::{wall_ms, wall_s};
 use crate::outcome::{Failure, rpc_failure};
-use crate::raft::Level;
 use crate::rpc::{
     AccessTokenClaims, AdminResponse, BearerSecret, Caller, HandoverTicket, ProxySettings,
     TokenSigner, WebSessionRequest, WebSessionResponse, proxy_user,
@@ -39,10 +38,6 @@ impl Service {
     }
 
     async fn issue_handover(&self, token: BearerSecret) -> Result<WebSessionResponse, Failure> {
-        // Below level 3, other members may run a release that does not accept tickets.
-        if self.raft.local().level() < Level::OWNERSHIP {
-            return Ok(WebSessionResponse::Handover(None));
-        }
         let ticket = self
             .with_token_store(move |registry| HandoverTicket::issue(registry, &token.0, wall_s()))
             .await?;

@@ -108,11 +108,7 @@ async fn leave(raft: &Raft, incarnation: u64) -> Option<u64> {
     let (state, node) = (raft.local(), raft.node());
     let voters = raft::voting_members(&state);
     // In two-node mode, the peer continues alone.
-    if !raft::has_lifecycle(&state)
-        || !voters.contains(&node)
-        || state.members.len() == 1
-        || raft.two_node().is_some()
-    {
+    if !voters.contains(&node) || state.members.len() == 1 || raft.two_node().is_some() {
         return None;
     }
     let responses = join_all(voters.iter().map(|id| raft.responds(*id))).await;

@@ -1,5 +1,5 @@
-//! Protobuf encoding of the Raft types (`proto/store.proto`), used on disk and between nodes from
-//! level 2 on. Older and newer releases can both read this encoding: the Rust types may change, but
+//! Protobuf encoding of the Raft types (`proto/store.proto`), used on disk and between nodes.
+//! Older and newer releases can both read this encoding: the Rust types may change, but
 //! the protobuf messages are only ever extended.
 //!
 //! Inputs: Raft values (ours and openraft's) to encode, and bytes to decode.
@@ -14,7 +14,6 @@ mod snapshot;
 mod write;
 
 use prost::Message;
-use serde::{Serialize, de::DeserializeOwned};
 use uuid::Uuid;
 
 use crate::wire::store;
@@ -40,52 +39,8 @@ pub(crate) fn decode<T: Protobuf>(bytes: &[u8]) -> Result<T, String> {
     T::from_message(message)
 }
 
-/// Encoding of records and messages.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RecordEncoding {
-    /// JSON, as used by releases that predate levels.
-    Json,
-    /// Protobuf.
-    Protobuf,
-}
-
-impl RecordEncoding {
-    /// Returns the format number of a store that writes new records in this encoding.
-    pub(crate) fn format_number(self) -> u32 {
-        match self {
-            Self::Json => 1,
-            Self::Protobuf => 2,
-        }
-    }
-
-    /// Returns the encoding for a format number, or `None` if it is newer than this release.
-    pub(crate) fn from_format_number(format: u32) -> Option<Self> {
-        [Self::Json, Self::Protobuf]
-            .into_iter()
-            .find(|encoding| encoding.format_number() == format)
-    }
-
-    pub(crate) fn encode_value<T: Serialize + Protobuf>(self, value: &T) -> Vec<u8> {
-        match self {
-            Self::Json => serde_json::to_vec(value).expect("our types have only string map keys"),
-            Self::Protobuf => encode(value),
-        }
-    }
-}
-
-/// Decodes either encoding.
-pub(crate) fn decode_any<T: DeserializeOwned + Protobuf>(content: &[u8]) -> Result<T, String> {
-    match is_json(content) {
-        true => serde_json::from_slice(content).map_err(|e| e.to_string()),
-        false => decode(content),
-    }
-}
-
-/// Returns whether the content is JSON. A protobuf message never starts with `{` or `[`: those
-/// would be tags of the deprecated group type.
-pub(crate) fn is_json(content: &[u8]) -> bool {
-    matches!(content.first(), Some(b'{' | b'['))
-}
+/// The format of the stores and snapshots that this release writes.
+pub(crate) const FORMAT: u32 = 2;
 
 /// Returns the format number at the start of a store or snapshot, without decoding the rest.
 pub(crate) fn peek_format_number(bytes: &[u8]) -> Result<u32, String> {

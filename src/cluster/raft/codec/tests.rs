@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use super::super::stored::json::is_json;
 use super::super::two_node::{PeerDownProof, TwoNodeRecord};
 use super::super::type_config::{Entry, LogId, Vote};
 use super::super::types::{

@@ -174,7 +174,7 @@ pub async fn receive(raft: &Raft, from: NodeId, bytes: &[u8]) -> Vec<u8> {
         Bug::VoteTwice,
     ];
     let request = bugs.into_iter().any(seeded).then(|| decode(bytes));
-    let Some(Ok((request, _, encoding))) = request else {
+    let Some(Ok((request, _))) = request else {
         return raft.receive(from, bytes).await;
     };
     let reply = match request {
@@ -187,7 +187,7 @@ pub async fn receive(raft: &Raft, from: NodeId, bytes: &[u8]) -> Vec<u8> {
         Message::Append(mut request) if seeded(Bug::ApplyUncommitted) => {
             let last = request.entries.last().map(|entry| entry.log_id);
             request.leader_commit = request.leader_commit.max(last);
-            let altered = encode(encoding, &Message::Append(request), &[]);
+            let altered = encode(&Message::Append(request), &[]);
             return raft.receive(from, &altered).await;
         }
         Message::Append(request)
@@ -213,5 +213,5 @@ pub async fn receive(raft: &Raft, from: NodeId, bytes: &[u8]) -> Vec<u8> {
         }
         _ => return raft.receive(from, bytes).await,
     };
-    encode(encoding, &reply, &[])
+    encode(&reply, &[])
 }

@@ -266,21 +266,25 @@ async fn newer_store_is_not_reported_as_damaged() {
     }
 }
 
-/// The level rises while the store is open: existing records stay readable, and new ones use the
-/// new encoding.
+/// Existing records stay readable, and new ones are protobuf.
 #[tokio::test]
 async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     let dir = TempDir::new().expect("a temporary directory");
     fill_store(dir.path()).await;
+    super::super::records::set_json_format(dir.path(), &identity(1));
+    let has_header = || {
+        let loaded = super::super::records::load(&dir.path().join("raft.redb"));
+        loaded.expect("intact").has_header
+    };
     let before = contents(dir.path()).expect("intact");
+    assert!(!has_header(), "opening converts nothing");
     let store = Store::open(dir.path(), Some(&identity(1))).expect("opened");
-    store.upgrade_encoding();
     store.write_wait(Write::Committed).await.expect("written");
     let crashed = copy(dir.path());
     assert_eq!(contents(crashed.path()).expect("intact"), before);
     let (_, json) = entry(40);
     let next: Entry = serde_json::from_slice(&json).expect("an entry");
-    let protobuf = store.encoding().encode_value(&next);
+    let protobuf = super::super::codec::encode(&next);
     assert_ne!(protobuf, json);
     let append = Write::Append(vec![(40, protobuf)]);
     store.write_wait(append).await.expect("written");
@@ -289,11 +293,8 @@ async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     let log = store.read_log(39, 41).expect("read");
     assert_eq!(log.len(), 2);
     assert_eq!(log[1].0, next);
-    assert_eq!(
-        store.encoding(),
-        super::super::codec::RecordEncoding::Protobuf
-    );
     store.close();
+    assert!(has_header());
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::super::dedup::Dedup;
 use super::super::state::apply;
+use super::super::state::membership_change;
 use super::super::types::{ClientWrite, Level, Member, MemberRole};
 use super::*;
 use crate::cib::Cib;

@@ -17,7 +17,7 @@ use super::Peers;
 use crate::clock::Mono;
 use crate::degradation::Degradation;
 use crate::presence::{self, PeerState};
-use crate::raft::{Level, Member, Raft};
+use crate::raft::{Member, Raft};
 use crate::rpc::types::{PathState, PathStatus};
 use crate::rpc::{DISK_HANGS_MS, HealthReportRequest};
 use crate::terms::NodeId;
@@ -98,14 +98,10 @@ impl Peers {
         is_idle: impl Fn() -> bool + Send,
     ) {
         let (mut pause_ms, mut attempted_at) = (0, Mono::now());
-        let mut listening_since = Mono::now();
+        let listening_since = Mono::now();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let members = raft.local().members.clone();
-            if raft.local().level() < Level::OWNERSHIP {
-                // Below this level, nodes send no heartbeats to the voters.
-                listening_since = Mono::now();
-            }
             let is_leader = raft.leadership().borrow().mine;
             let Some(me) = members.get(&raft.node()).filter(|_| is_leader) else {
                 continue;

@@ -25,7 +25,7 @@ pub(super) fn check(state: &State, command: &Command) -> Result<(), Failure> {
     if !names_address(command, &|ip| owners.contains_key(&ip)) {
         return Ok(());
     }
-    let Some(after) = dry_run_cib(&state.cib, command, state.schema_strictness()) else {
+    let Some(after) = dry_run_cib(&state.cib, command) else {
         return Ok(());
     };
     // A configuration that an earlier release accepted stays editable.

@@ -2,12 +2,12 @@
 
 use super::*;
 use crate::files::add_checksum;
-use crate::raft::Level;
-use crate::raft::codec::{RecordEncoding, encode_format_header};
-use crate::raft::network::{Message, Reply, decode, encode};
+use crate::raft::codec::{self, encode_format_header};
+use crate::raft::network::{Message, Reply, decode, encode, json_refusal};
 use crate::raft::store::Write;
 use crate::raft::tests::open;
 use crate::raft::type_config::{Entry, Request};
+use crate::raft::{Level, State};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_pending_write_was_replaced_by_a_snapshot_can_lead_again() {
@@ -57,9 +57,9 @@ async fn append_with_a_gap_is_rejected_and_the_store_still_opens() {
             entries: offsets.iter().map(entry).collect(),
             leader_commit: Some(prev),
         });
-        let request = encode(RecordEncoding::Protobuf, &request, &[]);
+        let request = encode(&request, &[]);
         let response = follower.receive(leader.node(), &request).await;
-        let (reply, ..) = decode::<Reply>(&response).expect("a reply");
+        let (reply, _) = decode::<Reply>(&response).expect("a reply");
         assert!(matches!(reply, Reply::Refused(why) if why.contains("lacks log entry")));
     }
     leader.propose(set("option", "new")).await.expect("written");
@@ -96,9 +96,9 @@ async fn rejected_snapshot_changes_nothing() {
         (b"neither seal nor content".to_vec(), "digest"),
     ] {
         let message = Message::Snapshot(metrics.vote, meta.clone());
-        let message = encode(RecordEncoding::Protobuf, &message, &snapshot);
+        let message = encode(&message, &snapshot);
         let response = follower.receive(leader, &message).await;
-        let (reply, ..) = decode::<Reply>(&response).expect("an answer");
+        let (reply, _) = decode::<Reply>(&response).expect("an answer");
         let Reply::Refused(why) = reply else {
             panic!("the snapshot was accepted");
         };
@@ -118,18 +118,13 @@ async fn rejected_snapshot_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cluster_level_rises_and_persists_when_all_members_support_it() {
+async fn new_cluster_has_the_current_level_and_keeps_it() {
     let cluster = Cluster::with_three_voters().await;
-    let raised = |id| {
-        let node = cluster.node(NodeId(id));
-        node.local().level() == Level::MAX_SUPPORTED
-            && node.inner.store.encoding() == RecordEncoding::Protobuf
-    };
-    cluster
-        .wait_until("all are at this release's level", || (1..=3).all(raised))
-        .await;
     let node = cluster.any();
-    assert_eq!(node.level().behind, []);
+    assert_eq!(
+        node.barrier().await.expect("read").level(),
+        Level::MAX_SUPPORTED
+    );
     for text in 0..120 {
         let written = node.propose(set("option", &text.to_string())).await;
         assert!(done(&written.expect("written")));
@@ -145,6 +140,49 @@ async fn cluster_level_rises_and_persists_when_all_members_support_it() {
     node.barrier().await.expect("all are back");
     assert_eq!(value(&node, "option"), Some("119".into()));
     assert_eq!(node.local().level(), Level::MAX_SUPPORTED);
+}
+
+/// A peer that responds to every message with these bytes.
+struct FixedReply(Vec<u8>);
+
+#[async_trait::async_trait]
+impl Transport for FixedReply {
+    async fn raft(&self, _: NodeId, _: Vec<u8>) -> Result<Vec<u8>, TransportError> {
+        Ok(self.0.clone())
+    }
+
+    fn members(&self, _: &BTreeMap<NodeId, Member>) {}
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_of_an_earlier_release_is_not_used_beside_a_peer_of_one() {
+    let cluster = Cluster::with_three_voters().await;
+    let node = cluster.node(NodeId(1));
+    let mut state = State::clone(&*node.barrier().await.expect("read"));
+    state.level = Level::OWNERSHIP;
+    let speaks = |level| encode(&Reply::SupportedLevel(Level(level)), &[]);
+    for (reply, is_refused) in [
+        (speaks(3), true),
+        (json_refusal(), true),
+        (speaks(4), false),
+    ] {
+        let dir = TempDir::new().expect("a temporary directory");
+        let config = Config {
+            dir: dir.path().into(),
+            ..node.inner.config.clone()
+        };
+        Store::create(dir.path(), config.identity).expect("created");
+        Store::import_state(dir.path(), &state).expect("written");
+        match Raft::start(config, Arc::new(FixedReply(reply))).await {
+            Err(why) => assert!(is_refused && why.to_string().contains("ea75f568"), "{why}"),
+            Ok(raft) => {
+                assert!(!is_refused);
+                let read = raft.barrier().await.expect("it leads");
+                assert_eq!(read.level(), Level::MAX_SUPPORTED);
+                raft.shutdown().await;
+            }
+        }
+    }
 }
 
 /// Simulates a node that received part of the log and then missed the upgrade of the others.
@@ -166,7 +204,7 @@ async fn node_below_the_cluster_level_fails_to_start_with_a_hint() {
         payload: openraft::EntryPayload::Normal(Request(vec![write])),
     };
     store.set_committed(Some(log_id));
-    let append = Write::Append(vec![(log_id.index, store.encoding().encode_value(&entry))]);
+    let append = Write::Append(vec![(log_id.index, codec::encode(&entry))]);
     store.write_wait(append).await.expect("written");
     store.close();
     let error = cluster.try_start(first).await.err();

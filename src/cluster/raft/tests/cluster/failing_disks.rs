@@ -23,12 +23,11 @@ async fn write(node: &Raft, command: Command) {
     panic!("node {} cannot write", node.node());
 }
 
-async fn level_3_cluster() -> Cluster {
+async fn counting_cluster() -> Cluster {
     let cluster = Cluster::with_three_voters().await;
-    let is_raised = |id| cluster.node(NodeId(id)).local().level() >= crate::raft::Level::OWNERSHIP;
-    cluster
-        .wait_until("level 3", || (1..=3).all(is_raised))
-        .await;
+    for id in 1..=3 {
+        cluster.node(NodeId(id)).barrier().await.expect("caught up");
+    }
     write(&cluster.any(), set("count", "0")).await;
     cluster
 }
@@ -36,7 +35,7 @@ async fn level_3_cluster() -> Cluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_with_a_failing_disk_works_through_its_peers_and_recovers() {
     for is_leader in [true, false] {
-        let cluster = level_3_cluster().await;
+        let cluster = counting_cluster().await;
         let leader = cluster.wait_leader().await;
         let id = NodeId(if is_leader {
             leader.0
@@ -87,7 +86,7 @@ async fn node_with_a_failing_disk_works_through_its_peers_and_recovers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failing_disk_counts_toward_no_majority_and_does_not_block_a_shutdown() {
-    let cluster = level_3_cluster().await;
+    let cluster = counting_cluster().await;
     let leader = cluster.node(cluster.wait_leader().await);
     let failing = NodeId(leader.node().0 % 3 + 1);
     cluster.kill(NodeId(failing.0 % 3 + 1)).await;
@@ -123,7 +122,7 @@ async fn sole_voter_reads_what_is_committed_while_a_write_waits_for_its_disk() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_with_a_failing_disk_catches_up_from_a_snapshot() {
-    let cluster = level_3_cluster().await;
+    let cluster = counting_cluster().await;
     let leader = cluster.node(cluster.wait_leader().await);
     let node = cluster.node(NodeId(leader.node().0 % 3 + 1));
     let disconnected = || cluster.network.disconnected.lock().expect("not poisoned");
