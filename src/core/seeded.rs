@@ -18,15 +18,8 @@ pub enum Bug {
     CommitAlone,
     /// A retried write is applied twice.
     ApplyTwice,
-    /// A new leader does not wait for older leases to expire.
-    NoWaitForOldLeases,
-    /// The leader grants leases without confirming that it still has a majority.
-    LeaseWithoutMajority,
     /// Lease expiry is not detected.
     LeaseNeverEnds,
-    /// A node times its lease from the arrival of the response instead of from its request, and
-    /// doubles the duration.
-    LeaseTwice,
     /// Fencing counts as done although the device failed.
     FenceFailureIsSuccess,
     /// An unresponsive node is immediately treated as if its lease had expired.
@@ -60,8 +53,6 @@ pub enum Bug {
     NoAbort,
     /// An unresponsive node is considered alive.
     NeverSuspect,
-    /// A node is assumed to have stopped all resources the moment its lease expires.
-    StopDeadlineForgotten,
     /// A node that acted without quorum rejoins with the same incarnation.
     SameIncarnation,
     /// Two operations on a node share a call ID.
@@ -145,9 +136,6 @@ pub enum Bug {
     OutdatedJudge,
     /// Lease grants: the cluster does not wait for the grants of former voters to expire.
     FormerVotersForgotten,
-    /// Lease grants: the cluster does not wait for the expiry of leases that a leader granted
-    /// before voter grants were enabled.
-    OlderLeasesForgotten,
     /// Lease grants: a voter grants a lease for longer than the maximum duration that it has
     /// persisted.
     LongerBeforeNoted,
@@ -191,16 +179,13 @@ pub enum Bug {
 
 impl Bug {
     /// The bugs that whole-node simulations must detect.
-    pub const ALL: [Self; 48] = [
+    pub const ALL: [Self; 44] = [
         Self::AckBeforeFsync,
         Self::VoteForShortLog,
         Self::ForgetVote,
         Self::CommitAlone,
         Self::ApplyTwice,
-        Self::NoWaitForOldLeases,
-        Self::LeaseWithoutMajority,
         Self::LeaseNeverEnds,
-        Self::LeaseTwice,
         Self::FenceFailureIsSuccess,
         Self::SilenceIsProof,
         Self::TakeAnyOrder,
@@ -217,7 +202,6 @@ impl Bug {
         Self::FailedIsDone,
         Self::NoAbort,
         Self::NeverSuspect,
-        Self::StopDeadlineForgotten,
         Self::SameIncarnation,
         Self::ReuseCallId,
         Self::OrderTwice,
@@ -278,7 +262,7 @@ impl Bug {
 
     /// The bugs in voter-granted leases. The exhaustive search of interleavings of grants and
     /// refusals must detect them.
-    pub const QUORUM_LEASE: [Self; 12] = [
+    pub const QUORUM_LEASE: [Self; 11] = [
         Self::PromiseForgotten,
         Self::PromiseAtOnce,
         Self::RefusalForgotten,
@@ -287,7 +271,6 @@ impl Bug {
         Self::OutdatedVotersCount,
         Self::OutdatedJudge,
         Self::FormerVotersForgotten,
-        Self::OlderLeasesForgotten,
         Self::LongerBeforeNoted,
         Self::ShorterTooSoon,
         Self::SettledTooSoon,

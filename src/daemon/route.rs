@@ -148,7 +148,6 @@ impl Router {
         self.inherit_resources();
         self.node.use_lifecycle();
         coordinator::announce_lifecycle(&self.coordinator);
-        self.presence.send(presence::Event::Level(4)).await;
         self.members_changed().await;
         self.step(Event::OwnershipKept).await;
         self.poll_watchdog().await;

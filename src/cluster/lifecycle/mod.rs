@@ -1,4 +1,4 @@
-//! Transitions of a node's lifecycle that the Raft log orders, from cluster level 4: joins, shutdowns,
+//! Transitions of a node's lifecycle that the Raft log orders: joins, shutdowns,
 //! fencing, and the removal of a vote. See `docs/design/lifecycle.md`.
 //!
 //! Inputs: a [`Transition`], the CIB and the voters at its position in the log.

@@ -1,7 +1,7 @@
 //! The announcement of a daemon's planned restart, which raises the cluster's loss timeout.
 //!
 //! It names the incarnation that exits, so nobody has to withdraw it: it is void once the next
-//! incarnation has joined, or the node is down. Earlier releases ignore it.
+//! incarnation has joined, or the node is down.
 
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{Cib, Command};

@@ -1,7 +1,4 @@
-//! Wire encoding of lease messages. Below cluster level 2 (quorum leases), the messages are
-//! postcard frames, which older releases understand. Quorum lease messages are protobuf
-//! (`proto/lease.proto`) in flagged frames. Both encodings may appear on one connection, because
-//! nodes learn of a new level at different times.
+//! Wire encoding of lease messages: protobuf (`proto/lease.proto`) in frames with a length.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,8 +10,7 @@ use uuid::Uuid;
 use super::progress::{self, Progress};
 use super::quorum_lease::VoterConfigId;
 use super::types::{
-    AdvertisedPolicy, Event, LeaderGrant, LeaseRefusal, QuorumHeartbeat, RenewalRequest, Startup,
-    VoterResponse,
+    AdvertisedPolicy, Event, LeaseRefusal, QuorumHeartbeat, Startup, VoterResponse,
 };
 use crate::progress_wire;
 use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, Term};
@@ -22,20 +18,14 @@ use crate::wire::lease;
 
 /// Flag in the length field of a protobuf frame.
 const PROTOBUF_FLAG: u16 = 1 << 15;
-/// Size limit for postcard messages, which are a few dozen bytes in practice.
-const MAX_POSTCARD_BYTES: usize = 512;
 
-/// A lease request.
+/// A heartbeat with its sender's progress report.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum LeaseRequest {
-    Renewal(RenewalRequest),
-    Heartbeat(QuorumHeartbeat, Progress),
-}
+pub(super) struct LeaseRequest(pub(super) QuorumHeartbeat, pub(super) Progress);
 
 /// A response to a lease request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum LeaseResponse {
-    Grant(LeaderGrant),
     VoterResponse(VoterResponse),
     /// The machine with this boot id is a second one that runs as the recipient.
     Duplicate(u64),
@@ -44,28 +34,20 @@ pub(super) enum LeaseResponse {
 impl LeaseRequest {
     /// Returns the sender named in the message.
     pub(super) fn sender(&self) -> NodeId {
-        match self {
-            Self::Renewal(renewal) => renewal.node,
-            Self::Heartbeat(heartbeat, _) => heartbeat.node,
-        }
+        self.0.node
     }
 
     /// Returns the event for an authenticated request, and records its progress report.
     pub(super) fn event(self) -> Event {
-        match self {
-            Self::Renewal(renewal) => Event::Renewal(renewal),
-            Self::Heartbeat(heartbeat, progress) => {
-                progress::record(heartbeat.node, heartbeat.life, progress);
-                Event::Question(heartbeat)
-            }
-        }
+        let Self(heartbeat, progress) = self;
+        progress::record(heartbeat.node, heartbeat.life, progress);
+        Event::Question(heartbeat)
     }
 }
 
 impl LeaseResponse {
     pub(super) fn event(self, from: NodeId) -> Event {
         match self {
-            Self::Grant(grant) => Event::Grant { from, grant },
             Self::VoterResponse(response) => Event::Answer {
                 from,
                 answer: response,
@@ -80,67 +62,38 @@ impl LeaseResponse {
 
 /// A message that can be encoded in a frame.
 pub(super) trait LeaseFrame: Sized {
-    /// Returns the frame's flag ([`PROTOBUF_FLAG`] or 0) and payload.
-    fn encode(&self) -> io::Result<(u16, Vec<u8>)>;
-    fn decode_postcard(body: &[u8]) -> io::Result<Self>;
-    fn decode_protobuf(body: &[u8]) -> io::Result<Self>;
+    fn encode(&self) -> Vec<u8>;
+    fn decode(body: &[u8]) -> io::Result<Self>;
 }
 
 impl LeaseFrame for LeaseRequest {
-    fn encode(&self) -> io::Result<(u16, Vec<u8>)> {
-        match self {
-            Self::Renewal(renewal) => {
-                let body = postcard::to_stdvec(renewal).map_err(io::Error::other)?;
-                Ok((0, body))
-            }
-            Self::Heartbeat(heartbeat, progress) => {
-                let progress = Some(*progress).filter(|it| *it != Progress::default());
-                let mut body = encode_heartbeat(heartbeat).encode_to_vec();
-                body.extend(progress_wire::Heartbeat { progress }.encode_to_vec());
-                Ok((PROTOBUF_FLAG, body))
-            }
-        }
+    fn encode(&self) -> Vec<u8> {
+        let progress = Some(self.1).filter(|it| *it != Progress::default());
+        let mut body = encode_heartbeat(&self.0).encode_to_vec();
+        body.extend(progress_wire::Heartbeat { progress }.encode_to_vec());
+        body
     }
 
-    fn decode_postcard(body: &[u8]) -> io::Result<Self> {
-        let renewal = postcard::from_bytes(body).map_err(io::Error::other)?;
-        Ok(Self::Renewal(renewal))
-    }
-
-    fn decode_protobuf(body: &[u8]) -> io::Result<Self> {
+    fn decode(body: &[u8]) -> io::Result<Self> {
         let heartbeat = lease::Question::decode(body).map_err(io::Error::other)?;
         let appended = progress_wire::Heartbeat::decode(body).map_err(io::Error::other)?;
         let progress = appended.progress.unwrap_or_default();
-        Ok(Self::Heartbeat(decode_heartbeat(heartbeat), progress))
+        Ok(Self(decode_heartbeat(heartbeat), progress))
     }
 }
 
 impl LeaseFrame for LeaseResponse {
-    fn encode(&self) -> io::Result<(u16, Vec<u8>)> {
+    fn encode(&self) -> Vec<u8> {
         match self {
-            Self::Grant(grant) => {
-                let body = postcard::to_stdvec(grant).map_err(io::Error::other)?;
-                Ok((0, body))
-            }
-            Self::VoterResponse(response) => {
-                Ok((PROTOBUF_FLAG, encode_response(response).encode_to_vec()))
-            }
-            // Earlier releases see a response to no request, and ignore it.
+            Self::VoterResponse(response) => encode_response(response).encode_to_vec(),
             Self::Duplicate(boot) => {
-                let notice = progress_wire::Response {
-                    duplicate_boot: *boot,
-                };
-                Ok((PROTOBUF_FLAG, notice.encode_to_vec()))
+                let duplicate_boot = *boot;
+                progress_wire::Response { duplicate_boot }.encode_to_vec()
             }
         }
     }
 
-    fn decode_postcard(body: &[u8]) -> io::Result<Self> {
-        let grant = postcard::from_bytes(body).map_err(io::Error::other)?;
-        Ok(Self::Grant(grant))
-    }
-
-    fn decode_protobuf(body: &[u8]) -> io::Result<Self> {
+    fn decode(body: &[u8]) -> io::Result<Self> {
         let response = lease::Answer::decode(body).map_err(io::Error::other)?;
         let appended = progress_wire::Response::decode(body).map_err(io::Error::other)?;
         Ok(match appended.duplicate_boot {
@@ -155,33 +108,30 @@ pub(super) async fn write_frame<W: AsyncWriteExt + Unpin>(
     to: &mut W,
     message: &impl LeaseFrame,
 ) -> io::Result<()> {
-    let (flag, body) = message.encode()?;
+    let body = message.encode();
     let length = u16::try_from(body.len())
         .ok()
         .filter(|n| n & PROTOBUF_FLAG == 0);
     let length = length.ok_or_else(|| frame_too_long_error(body.len()))?;
     let mut frame = Vec::with_capacity(body.len() + 2);
-    frame.extend_from_slice(&(length | flag).to_be_bytes());
+    frame.extend_from_slice(&(length | PROTOBUF_FLAG).to_be_bytes());
     frame.extend_from_slice(&body);
     to.write_all(&frame).await?;
     to.flush().await
 }
 
-/// Reads one frame.
+/// Reads one frame. Frames without the flag are skipped: `ea75f568` sends some while it joins, and a
+/// closed connection would look like the exit of this daemon.
 pub(super) async fn read_frame<T: LeaseFrame>(
     from: &mut (impl AsyncReadExt + Unpin),
 ) -> io::Result<T> {
-    let head = from.read_u16().await?;
-    let length = usize::from(head & !PROTOBUF_FLAG);
-    let is_protobuf = head & PROTOBUF_FLAG != 0;
-    if !is_protobuf && length > MAX_POSTCARD_BYTES {
-        return Err(frame_too_long_error(length));
-    }
-    let mut body = vec![0; length];
-    from.read_exact(&mut body).await?;
-    match is_protobuf {
-        true => T::decode_protobuf(&body),
-        false => T::decode_postcard(&body),
+    loop {
+        let head = from.read_u16().await?;
+        let mut body = vec![0; usize::from(head & !PROTOBUF_FLAG)];
+        from.read_exact(&mut body).await?;
+        if head & PROTOBUF_FLAG != 0 {
+            return T::decode(&body);
+        }
     }
 }
 
@@ -377,7 +327,7 @@ mod tests {
     #[tokio::test]
     async fn quorum_lease_messages_round_trip() {
         let voter_config = VoterConfigId { term: 3, index: 77 };
-        let heartbeat = LeaseRequest::Heartbeat(
+        let heartbeat = LeaseRequest(
             QuorumHeartbeat {
                 node: NodeId(2),
                 life: u64::MAX,
@@ -429,26 +379,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn legacy_encoding_is_unchanged() {
-        let renewal = LeaseRequest::Renewal(RenewalRequest {
-            term: Term(2),
-            node: NodeId(3),
-            incarnation: 300,
-            ask: 5,
-            echo: Some(4),
-            pledge: POLICY.pledge,
-        });
-        let (frame, read) = round_trip(&renewal).await;
-        assert_eq!(read, renewal);
-        assert_eq!(frame, [0, 11, 2, 3, 172, 2, 5, 1, 4, 1, 1, 136, 39]);
-        let grant = LeaseResponse::Grant(LeaderGrant {
-            term: Term(2),
-            ask: 5,
-            grant: 6,
-            valid_ms: 1_100,
-        });
-        let (frame, read) = round_trip(&grant).await;
-        assert_eq!(read, grant);
-        assert_eq!(frame, [0, 5, 2, 5, 6, 204, 8]);
+    async fn frame_without_the_flag_is_skipped() {
+        let (frame, duplicate) = round_trip(&LeaseResponse::Duplicate(7)).await;
+        let stream = [&[0, 5, 2, 5, 6, 204, 8], &frame[..]].concat();
+        let read = read_frame::<LeaseResponse>(&mut stream.as_slice()).await;
+        assert_eq!(read.expect("is understood"), duplicate);
     }
 }

@@ -78,10 +78,7 @@ impl Cipher {
     }
 
     fn seal(&mut self, message: &impl LeaseFrame) -> Option<Vec<u8>> {
-        let (_, mut body) = message
-            .encode()
-            .ok()
-            .filter(|(_, body)| body.len() <= MAX_DATAGRAM_BYTES)?;
+        let mut body = Some(message.encode()).filter(|it| it.len() <= MAX_DATAGRAM_BYTES)?;
         self.sent += 1;
         let sealed =
             self.sealing
@@ -103,7 +100,7 @@ impl Cipher {
             .open_in_place(nonce(counter), Aad::empty(), body)
             .ok()?;
         self.received = counter;
-        T::decode_protobuf(body).ok()
+        T::decode(body).ok()
     }
 }
 
@@ -262,10 +259,9 @@ impl Client {
         Ok(())
     }
 
-    /// Sends a heartbeat, if there is a session. Renewal requests to the leader (cluster level 1)
-    /// go over TCP only.
+    /// Sends a heartbeat, if there is a session.
     pub(super) fn send(&self, request: &LeaseRequest) {
-        if let (Some(connected), LeaseRequest::Heartbeat(..)) = (&*self.0.borrow(), request)
+        if let Some(connected) = &*self.0.borrow()
             && let Some(datagram) = connected.cipher.borrow_mut().seal(request)
         {
             let _ = connected.socket.try_send(&datagram);
@@ -296,7 +292,7 @@ mod tests {
     fn only_fresh_intact_datagram_from_peer_is_accepted() {
         let secret = SessionSecret(std::array::from_fn(|at| at as u8));
         let (mut node, mut voter) = Cipher::pair(&secret);
-        let request = LeaseRequest::Heartbeat(
+        let request = LeaseRequest(
             QuorumHeartbeat {
                 number: 7,
                 ..QuorumHeartbeat::default()

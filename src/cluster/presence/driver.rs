@@ -267,10 +267,8 @@ async fn run(
             seen_voter_config = voter_config;
             machine.step(now, Event::RollSeen(voter_config), &mut effects);
         }
-        match &event {
-            Event::Grant { from, grant } => paths.record_response(*from, grant.ask),
-            Event::Answer { from, answer } => paths.record_response(*from, answer.number),
-            _ => {}
+        if let Event::Answer { from, answer } = &event {
+            paths.record_response(*from, answer.number);
         }
         if let Event::HungUp(node) = event
             && probes.get(&node).is_none_or(|task| task.is_finished())
@@ -285,23 +283,14 @@ async fn run(
         let mut for_daemon = Vec::new();
         for effect in effects.drain(..) {
             match effect {
-                Effect::Ask(to, renewal) => {
-                    paths.send_heartbeat(
-                        now,
-                        to,
-                        addresses_of(to),
-                        &LeaseRequest::Renewal(renewal),
-                    );
-                }
                 Effect::Question(to, heartbeat) => {
                     paths.send_heartbeat(
                         now,
                         to,
                         addresses_of(to),
-                        &LeaseRequest::Heartbeat(heartbeat, progress.own()),
+                        &LeaseRequest(heartbeat, progress.own()),
                     );
                 }
-                Effect::Answer(to, grant) => links::send_response(to, &LeaseResponse::Grant(grant)),
                 Effect::Reply(to, response) => {
                     links::send_response(to, &LeaseResponse::VoterResponse(response))
                 }
@@ -342,6 +331,11 @@ fn admit_boot(boots: &mut Boots, heartbeat: &QuorumHeartbeat, at: Mono, timing: 
         heartbeat.word.startup.boot,
         heartbeat.number,
     );
+    // Releases below cluster level 3 send no boot id. They would run resources without recording
+    // that, until their log reaches the entry that stops them.
+    if boot == 0 && heartbeat.word.loss_ms == 0 {
+        return false;
+    }
     let was_known = boots.is_duplicate(boot);
     let admission = boots.admit(Heartbeat { boot, number, at }, timing);
     if admission == Admission::Duplicate {

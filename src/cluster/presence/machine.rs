@@ -1,22 +1,5 @@
-//! State machine for failure detection and run leases. From cluster level 2 on, the voters promise
-//! leases directly (`quorum_lease/`, used in `machine/voter_leases.rs`). Below that level, and with
-//! nodes of older releases, the leader grants leases as follows.
-//!
-//! Every lease in the cluster derives from one reference time: the latest time at which, as the
-//! leader *knows*, a majority of voters still followed it. A node requests a renewal. The leader
-//! grants `lease_ms` minus the time elapsed since the reference time. The node counts the granted
-//! duration from when it *sent* the request. So every lease of a term ends at most `lease_ms` after
-//! the reference time.
-//!
-//! ```text
-//!   voter    ask(echo 7) ----------.            the voter still followed us when it got grant 7,
-//!   leader   grant 7 sent at t7     `-> heard   so its support counts from t7, not from now
-//! ```
-//!
-//! A new leader is elected by a majority that shares a voter with the old leader's majority. That
-//! voter sent its last echo before it voted, because it raises its term first and then sends no
-//! renewal requests in older terms. So once a new leader has waited `lease_ms` from its election,
-//! every older lease has expired.
+//! State machine for failure detection and run leases. The voters promise leases (`quorum_lease/`,
+//! used in `machine/voter_leases.rs`), and the leader judges its peers (`machine/detector.rs`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -26,12 +9,12 @@ use super::quorum_lease::{
     LeaseDurations, LeaseHolder, RefusalTracker, Voter, VoterConfigId, VoterRecord,
     VoterRecordTracker, majority_value,
 };
-use super::types::{Effect, Event, LeaderGrant, LeaseSnapshot, PeerState, RenewalRequest, Startup};
+use super::types::{Effect, Event, LeaseSnapshot, PeerState, Startup};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{LeaseExpiryPolicy, NodeId, Term};
 
-/// Number of requests and grants remembered: enough for the longest round trip at the shortest
+/// Number of heartbeats and responses remembered: enough for the longest round trip at the shortest
 /// heartbeat interval.
 const MAX_TRACKED_HEARTBEATS: usize = 256;
 
@@ -49,13 +32,6 @@ pub struct Machine {
     voters: Vec<BTreeSet<NodeId>>,
     members: BTreeSet<NodeId>,
     last_step: Option<Mono>,
-    /// The leader that last responded to this node, and when.
-    last_leader_response: Option<(NodeId, Mono)>,
-    /// When this node began sending renewals to its current leader.
-    following_since: Mono,
-    /// The previous leader, and for how many milliseconds it had been unresponsive when its term
-    /// ended.
-    previous_leader_silence: Option<(NodeId, u64)>,
     /// This node may run resources until this time.
     lease_until: Mono,
     /// Send time of the newest heartbeat that a majority answered with a promise.
@@ -77,16 +53,11 @@ pub struct Machine {
     /// Sequence number of the newest heartbeat that was answered with a lease.
     last_granted_seq: u64,
     next_heartbeat_at: Mono,
-    /// The newest grant received in this term, echoed in the next request.
-    echo: Option<u64>,
-    leader_leases: Option<LeaderLeaseState>,
     /// When each peer's daemon was last seen to exit. Cleared by its next heartbeat.
     daemon_exits: BTreeMap<NodeId, Mono>,
     /// Number of renewals at which less than a third of the lease was left.
     near_misses: u64,
     longest_pause_ms: u64,
-    /// Whether quorum leases are in use. The leader then grants none itself.
-    uses_quorum_leases: bool,
     quorum: QuorumLeaseState,
     long_leases: long_leases::LongLeases,
     /// The loss timeout; 0 if a suspected node counts as lost at once.
@@ -97,44 +68,6 @@ pub struct Machine {
     /// The value of `renewed_at` at the last [`Effect::ShortLeaseLapsed`], so that each lapse is
     /// reported once.
     lapsed_after: Mono,
-}
-
-/// The leader's state for its current term.
-#[derive(Debug)]
-struct LeaderLeaseState {
-    since: Mono,
-    grants: VecDeque<(u64, Mono)>,
-    next_grant: u64,
-    /// The last time at which each voter is known to have followed this leader.
-    followed: BTreeMap<NodeId, Mono>,
-    peers: BTreeMap<NodeId, Peer>,
-    majority: bool,
-    /// This node's last reported incarnation.
-    own_incarnation: Option<u64>,
-    /// This node's last reported lease-expiry policy.
-    own_policy: Option<LeaseExpiryPolicy>,
-}
-
-#[derive(Debug)]
-struct Peer {
-    state: Option<PeerState>,
-    /// The peer's newest incarnation, if any. Updated only while the peer is known to receive our
-    /// responses.
-    incarnation: Option<u64>,
-    /// Send time of the newest response known to have arrived; initially the start of the term.
-    last_delivered: Mono,
-    /// The peer's fenced incarnation.
-    fenced_incarnation: Option<u64>,
-    last_heard: Mono,
-    /// Whether this daemon has ever seen the peer. A peer that was never seen may just be starting
-    /// late.
-    ever_heard: bool,
-    /// Upper bound on the expiry of the peer's leases.
-    lease_bound: Mono,
-    /// The lease-expiry policy in the peer's newest request.
-    expiry_policy: Option<LeaseExpiryPolicy>,
-    /// The peer's incarnations and sequence numbers, for deduplication.
-    incarnations: SeenIncarnations,
 }
 
 impl Machine {
@@ -149,9 +82,6 @@ impl Machine {
             voters: Vec::new(),
             members: BTreeSet::new(),
             last_step: None,
-            last_leader_response: None,
-            following_since: Mono(0),
-            previous_leader_silence: None,
             lease_until: Mono(0),
             renewed_at: Mono(0),
             held: false,
@@ -163,12 +93,9 @@ impl Machine {
             last_stop_promise_seq: 0,
             last_granted_seq: 0,
             next_heartbeat_at: Mono(0),
-            echo: None,
-            leader_leases: None,
             daemon_exits: BTreeMap::new(),
             near_misses: 0,
             longest_pause_ms: 0,
-            uses_quorum_leases: false,
             quorum: QuorumLeaseState::new(),
             long_leases: long_leases::LongLeases::default(),
             loss_ms: 0,
@@ -197,14 +124,12 @@ impl Machine {
         }
         let before = (self.term, self.held.then_some(self.incarnation));
         self.detect_pause(now);
-        if self.uses_quorum_leases {
-            self.check_majority_contact(now);
-            self.check_short_lease(now, effects);
-            // Check for expiry first: a late response must not revive an incarnation that has
-            // ended.
-            self.expire_unleased_incarnation(now);
-            self.check_lease(now, effects);
-        }
+        self.check_majority_contact(now);
+        self.check_short_lease(now, effects);
+        // Check for expiry first: a late response must not revive an incarnation that has
+        // ended.
+        self.expire_unleased_incarnation(now);
+        self.check_lease(now, effects);
         match event {
             Event::Leadership {
                 term,
@@ -225,16 +150,10 @@ impl Machine {
                 let deposed = leader.is_none() && self.leader == Some(self.me);
                 if term == self.term && leader != self.leader && (leader.is_some() || deposed) {
                     self.leader = leader;
-                    (self.following_since, self.next_heartbeat_at) = (now, now);
+                    self.next_heartbeat_at = now;
                 }
-                self.update_leader_state(now);
             }
-            Event::TermSeen(term) => {
-                self.adopt_term(now, term);
-                self.update_leader_state(now);
-            }
-            Event::Level(level) if level >= QUORUM_LEASE_LEVEL => self.switch_to_quorum_leases(now),
-            Event::Level(_) => {}
+            Event::TermSeen(term) => self.adopt_term(now, term),
             Event::Roll(voter_config) => self.quorum.set_voter_config(voter_config),
             Event::RollSeen(voter_config) => self.quorum.logged_voter_config = voter_config,
             Event::TermApplied(term) => self.quorum.applied_term = term,
@@ -246,11 +165,6 @@ impl Machine {
                 from,
                 answer: response,
             } => self.on_voter_response(now, from, &response),
-            Event::Renewal(renewal) if self.uses_quorum_leases => {
-                announce_quorum_leases(&renewal, self.term, effects)
-            }
-            Event::Renewal(renewal) => self.on_renewal(now, renewal, effects),
-            Event::Grant { from, grant } => self.on_grant(now, from, grant),
             Event::HungUp(node) => {
                 self.daemon_exits.insert(node, now);
             }
@@ -262,16 +176,7 @@ impl Machine {
                     self.stopping_until = now.plus(self.timing.stop_deadline_ms);
                 }
             }
-            Event::Condemned(node, peer_incarnation) => {
-                self.quorum.mark_fenced(node, peer_incarnation);
-                if let Some(peer) = self
-                    .leader_leases
-                    .as_mut()
-                    .and_then(|r| r.peers.get_mut(&node))
-                {
-                    peer.fenced_incarnation = Some(peer_incarnation);
-                }
-            }
+            Event::Condemned(node, incarnation) => self.quorum.mark_fenced(node, incarnation),
             Event::Pledge(expiry_policy) => self.expiry_policy = Some(expiry_policy),
             Event::Startup(startup) => self.startup = startup,
             Event::LossTimeout(loss_ms) => self.loss_ms = loss_ms,
@@ -295,10 +200,6 @@ impl Machine {
             self.held || holder != Some(self.incarnation) || seeded(Bug::SameIncarnation),
             "an incarnation ends with its lease"
         );
-        assert!(
-            self.leader_leases.is_none() || !self.uses_quorum_leases,
-            "leases are granted by the leader or by the voters, never by both"
-        );
     }
 
     /// Returns the deadline for the next [`Event::Tick`].
@@ -306,12 +207,9 @@ impl Machine {
         // Wake at least once per heartbeat interval, to distinguish a pause of this thread from a
         // quiet network.
         let mut at = now.plus(self.timing.renew_ms);
-        if self.uses_quorum_leases {
-            at = at.min(self.next_peer_timeout(now));
-        }
-        if self.uses_quorum_leases || self.leader.is_some_and(|leader| leader != self.me) {
-            at = at.min(self.next_heartbeat_at);
-        }
+        at = at
+            .min(self.next_peer_timeout(now))
+            .min(self.next_heartbeat_at);
         if let Some(lapses) = self.short_lease_expiry() {
             at = at.min(lapses);
         }
@@ -320,39 +218,17 @@ impl Machine {
         } else if self.stopping_until > now {
             at = at.min(self.stopping_until);
         }
-        for (id, peer) in self
-            .leader_leases
-            .iter()
-            .flat_map(|leader_leases| &leader_leases.peers)
-        {
-            at = match peer.state {
-                Some(PeerState::Expired) => at,
-                Some(PeerState::Suspect { .. } | PeerState::Lost { .. }) => {
-                    at.min(peer_stop_deadline(&self.timing, peer).plus(1))
-                }
-                Some(PeerState::Alive { .. }) | None => at.min(
-                    peer.last_heard
-                        .plus(suspicion_timeout_ms(&self.timing, &self.daemon_exits, *id) + 1),
-                ),
-            };
-        }
         at.max(now.plus(1))
     }
 
     /// Returns a snapshot of the current state.
     pub fn snapshot(&self, now: Mono) -> LeaseSnapshot {
-        let (peers, policies) = match self.uses_quorum_leases {
-            true => self.quorum.peer_snapshot(self.me, now),
-            false => self.peer_snapshot(now),
-        };
+        let (peers, policies) = self.quorum.peer_snapshot(self.me, now);
         LeaseSnapshot {
             held: self.held,
             incarnation: self.incarnation,
             until: self.lease_until,
-            heard: match self.uses_quorum_leases {
-                true => self.renewed_at,
-                false => self.lease_until.minus(self.timing.lease_ms),
-            },
+            heard: self.renewed_at,
             unrefused_since: self.unrefused_since(),
             may_keep: self.may_run_without_lease(),
             left_ms: self.lease_until.since(now),
@@ -362,37 +238,13 @@ impl Machine {
             pledges: policies,
             lease_ends: self.peer_lease_expiries(now),
             startups: match self.quorum.startups() {
-                all if all.is_empty() && self.uses_quorum_leases => vec![(self.me, self.startup)],
+                all if all.is_empty() => vec![(self.me, self.startup)],
                 all => all,
             },
             lapses: self.lapse_proofs(now),
             unheard: self.unresponsive_nodes(now),
-            longest_lease_ms: match self.uses_quorum_leases {
-                true => (self.long_lease_ms()).unwrap_or(LeaseDurations::STANDARD.longest_ms),
-                false => self.timing.lease_ms,
-            },
+            longest_lease_ms: (self.long_lease_ms()).unwrap_or(LeaseDurations::STANDARD.longest_ms),
         }
-    }
-
-    /// Returns the leader's view of its peers, and the lease-expiry policies of all nodes.
-    fn peer_snapshot(
-        &self,
-        now: Mono,
-    ) -> (
-        Vec<(NodeId, PeerState, u64)>,
-        Vec<(NodeId, LeaseExpiryPolicy)>,
-    ) {
-        let Some(leader_leases) = &self.leader_leases else {
-            return Default::default();
-        };
-        let peers = leader_leases.peers.iter();
-        let heard = |(id, p): (&NodeId, &Peer)| p.state.map(|s| (*id, s, now.since(p.last_heard)));
-        let own = std::iter::once((self.me, leader_leases.own_policy));
-        let policies = own.chain(peers.clone().map(|(id, p)| (*id, p.expiry_policy)));
-        (
-            peers.filter_map(heard).collect(),
-            policies.filter_map(|(id, p)| Some((id, p?))).collect(),
-        )
     }
 
     /// Detects a pause of this thread. Heartbeats may be waiting in its sockets, so the pause must
@@ -403,208 +255,15 @@ impl Machine {
         self.longest_pause_ms = self.longest_pause_ms.max(pause);
         if pause * 2 > self.timing.suspect_ms {
             self.quorum.record_pause(now);
-            for peer in self
-                .leader_leases
-                .iter_mut()
-                .flat_map(|r| r.peers.values_mut())
-            {
-                // This does not revive a peer that was already unresponsive.
-                if matches!(peer.state, None | Some(PeerState::Alive { .. })) {
-                    peer.last_heard = now;
-                }
-            }
-            if let Some((_, at)) = &mut self.last_leader_response {
-                *at = now;
-            }
         }
     }
 
-    /// Adopts a newer term, and records how long the old leader has been unresponsive so far. Later
-    /// silence does not count toward suspecting the old leader: this node stops sending it renewal
-    /// requests, so no more responses can arrive.
     fn adopt_term(&mut self, now: Mono, term: Term) {
         if term > self.term {
-            if let Some(leader) = self.leader {
-                let response = self
-                    .last_leader_response
-                    .filter(|(from, _)| *from == leader);
-                let silent =
-                    |(from, at): (_, Mono)| (from, now.since(at.max(self.following_since)));
-                self.previous_leader_silence = response.map(silent);
-            }
             self.term = term;
             self.leader = None;
-            self.echo = None;
-            if self.uses_quorum_leases {
-                // The next leader must learn that this node knows the new term.
-                self.next_heartbeat_at = now;
-            }
-        }
-    }
-
-    fn update_leader_state(&mut self, now: Mono) {
-        if self.uses_quorum_leases || self.leader != Some(self.me) {
-            self.leader_leases = None;
-            return;
-        }
-        let lease_bound = match seeded(Bug::NoWaitForOldLeases) {
-            true => Mono(0),
-            false => now.plus(self.timing.lease_ms),
-        };
-        let previous_leader_silence = self.previous_leader_silence;
-        let leader_leases = self.leader_leases.get_or_insert_with(|| LeaderLeaseState {
-            since: now,
-            grants: VecDeque::new(),
-            next_grant: 1,
-            followed: BTreeMap::new(),
-            peers: BTreeMap::new(),
-            majority: false,
-            own_incarnation: None,
-            own_policy: None,
-        });
-        leader_leases
-            .peers
-            .retain(|id, _| self.members.contains(id));
-        leader_leases
-            .followed
-            .retain(|id, _| self.voters.iter().any(|set| set.contains(id)));
-        for id in self.members.iter().filter(|id| **id != self.me) {
-            leader_leases.peers.entry(*id).or_insert_with(|| {
-                // A failed leader has been unresponsive since before the election, so count that
-                // time too.
-                let silent = previous_leader_silence.filter(|(leader, _)| leader == id);
-                let heard = silent.map_or(now, |(_, ms)| now.minus(ms));
-                Peer {
-                    state: None,
-                    incarnation: None,
-                    last_delivered: leader_leases.since,
-                    fenced_incarnation: None,
-                    last_heard: heard,
-                    ever_heard: silent.is_some(),
-                    lease_bound,
-                    expiry_policy: None,
-                    incarnations: SeenIncarnations::default(),
-                }
-            });
-        }
-    }
-
-    fn on_renewal(&mut self, now: Mono, renewal: RenewalRequest, effects: &mut Vec<Effect>) {
-        self.adopt_term(now, renewal.term);
-        self.update_leader_state(now);
-        if renewal.term < self.term || self.leader != Some(self.me) {
-            return; // Stale term, or this node is not the leader: the sender finds the leader through Raft.
-        }
-        let Some(leader_leases) = &mut self.leader_leases else {
-            return;
-        };
-        if let Some(peer) = leader_leases.peers.get_mut(&renewal.node) {
-            let recent = now.since(peer.last_heard) < self.timing.suspect_ms;
-            if !peer
-                .incarnations
-                .record_heartbeat(renewal.incarnation, renewal.ask, recent)
-            {
-                return;
-            }
-        }
-        let echoed = renewal.echo.and_then(|echo| {
-            let grant = leader_leases.grants.iter().find(|(id, _)| *id == echo);
-            grant.map(|(_, sent)| *sent)
-        });
-        if let Some(sent) = echoed
-            && self.voters.iter().any(|set| set.contains(&renewal.node))
-        {
-            let followed = leader_leases.followed.entry(renewal.node).or_insert(sent);
-            *followed = (*followed).max(sent);
-        }
-        let until = majority_ack_time(&self.voters, &leader_leases.followed, self.me, now)
-            .map_or(now, |t| t.plus(self.timing.lease_ms));
-        let Some(peer) = leader_leases.peers.get_mut(&renewal.node) else {
-            return;
-        };
-        if peer.fenced_incarnation == Some(renewal.incarnation) {
-            return;
-        }
-        self.daemon_exits.remove(&renewal.node);
-        peer.last_delivered = peer
-            .last_delivered
-            .max(echoed.unwrap_or(peer.last_delivered));
-        // A node that sends but cannot receive (a one-way link) counts as unresponsive, because it
-        // cannot take commands.
-        let hears_us = now.since(peer.last_delivered) <= 2 * self.timing.suspect_ms;
-        let mut valid_ms = 0;
-        if hears_us {
-            peer.last_heard = now;
-            peer.ever_heard = true;
-            peer.incarnation = Some(renewal.incarnation);
-            peer.lease_bound = peer.lease_bound.max(until);
-            valid_ms = until.since(now);
-        }
-        if seeded(Bug::LeaseWithoutMajority) {
-            valid_ms = self.timing.lease_ms;
-        }
-        if renewal.pledge != peer.expiry_policy {
-            peer.expiry_policy = renewal.pledge;
-            effects.extend(peer.expiry_policy.map(|p| Effect::Pledged(renewal.node, p)));
-        }
-        let grant = LeaderGrant {
-            term: self.term,
-            ask: renewal.ask,
-            grant: leader_leases.next_grant,
-            valid_ms,
-        };
-        leader_leases
-            .grants
-            .push_back((leader_leases.next_grant, now));
-        while leader_leases.grants.len() > MAX_TRACKED_HEARTBEATS * self.members.len().max(1) {
-            leader_leases.grants.pop_front();
-        }
-        leader_leases.next_grant += 1;
-        effects.push(Effect::Answer(renewal.node, grant));
-    }
-
-    fn on_grant(&mut self, now: Mono, from: NodeId, grant: LeaderGrant) {
-        if grant.term != self.term || self.leader != Some(from) {
-            return;
-        }
-        let Some(sent_at) = self
-            .sent_heartbeats
-            .iter()
-            .find(|(id, _)| *id == grant.ask)
-            .map(|(_, at)| *at)
-        else {
-            return;
-        };
-        // A grant arrives once over each path, and a copy may be late. A duplicate gives the same
-        // expiry, because the lease counts from when the request was sent. However, a duplicate
-        // does not show that the leader is still alive.
-        if self.echo.is_some_and(|newest| grant.grant <= newest) {
-            self.extend_lease(sent_at, &grant);
-            return;
-        }
-        self.daemon_exits.remove(&from);
-        self.last_leader_response = Some((from, now));
-        self.echo = Some(grant.grant);
-        if grant.valid_ms == 0 {
-            // The leader grants a lease only after this node has echoed a grant, so send the next
-            // request immediately.
+            // The next leader must learn that this node knows the new term.
             self.next_heartbeat_at = now;
-            return;
-        }
-        if self.held && self.lease_until.since(now) * 3 < self.timing.lease_ms {
-            self.near_misses += 1;
-        }
-        let counted_from = match seeded(Bug::LeaseTwice) {
-            true => now.plus(self.timing.lease_ms),
-            false => sent_at,
-        };
-        self.extend_lease(counted_from, &grant);
-    }
-
-    fn extend_lease(&mut self, counted_from: Mono, grant: &LeaderGrant) {
-        if grant.valid_ms > 0 {
-            self.lease_until = self.lease_until.max(counted_from.plus(grant.valid_ms));
-            self.last_granted_seq = self.last_granted_seq.max(grant.ask);
         }
     }
 
@@ -612,28 +271,16 @@ impl Machine {
     /// says so. Two conditions apply. The leader must have known the policy when it granted the
     /// lease, and no later heartbeat may have promised to stop the resources.
     fn may_run_without_lease(&self) -> bool {
-        if self.leader == Some(self.me) && !self.uses_quorum_leases {
-            // A leader uses its own current policy. The next leader waits for this node's lease to
-            // expire and then reads the policy from the CIB.
-            return self
-                .expiry_policy
-                .is_none_or(|expiry_policy| !expiry_policy.lets_go);
-        }
         self.last_stop_promise_seq == 0 || self.last_granted_seq > self.last_stop_promise_seq
     }
 
     /// Performs all time-driven work.
     fn advance(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.expire_unleased_incarnation(now);
-        if self.uses_quorum_leases {
-            self.track_long_leases(now);
-            self.run_failure_detector(now, effects);
-            self.send_heartbeats(now, effects);
-            effects.extend(self.quorum.next_record(now).map(Effect::Note));
-        } else {
-            self.request_lease_from_leader(now, effects);
-            self.tick_as_leader(now, effects);
-        }
+        self.track_long_leases(now);
+        self.run_failure_detector(now, effects);
+        self.send_heartbeats(now, effects);
+        effects.extend(self.quorum.next_record(now).map(Effect::Note));
         self.check_lease(now, effects);
     }
 
@@ -699,39 +346,12 @@ impl Machine {
 
     fn start_new_incarnation(&mut self) {
         self.unleased_since = None;
-        if self.uses_quorum_leases {
-            // The promises belonged to the previous incarnation.
-            self.sent_heartbeats.clear();
-            self.quorum.reset_for_new_incarnation();
-        }
+        // The promises belonged to the previous incarnation.
+        self.sent_heartbeats.clear();
+        self.quorum.reset_for_new_incarnation();
         if !seeded(Bug::SameIncarnation) {
             self.incarnation = self.incarnation.wrapping_add(1).max(1);
         }
-    }
-
-    fn request_lease_from_leader(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let Some(leader) = self.leader.filter(|l| *l != self.me) else {
-            return;
-        };
-        if now < self.next_heartbeat_at {
-            return;
-        }
-        let seq = self.next_heartbeat_seq(now);
-        self.next_heartbeat_at = now.plus(self.timing.renew_ms);
-        if !self.held {
-            self.unleased_since.get_or_insert(now);
-        }
-        effects.push(Effect::Ask(
-            leader,
-            RenewalRequest {
-                term: self.term,
-                node: self.me,
-                incarnation: self.incarnation,
-                ask: seq,
-                echo: self.echo,
-                pledge: self.expiry_policy,
-            },
-        ));
     }
 
     /// Allocates the sequence number for a heartbeat sent now.
@@ -752,60 +372,6 @@ impl Machine {
         }
         seq
     }
-
-    /// Updates the leader's own lease and the state of its peers.
-    fn tick_as_leader(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let Some(leader_leases) = &mut self.leader_leases else {
-            return;
-        };
-        let ack_time = majority_ack_time(&self.voters, &leader_leases.followed, self.me, now);
-        let until = ack_time.map_or(Mono(0), |t| t.plus(self.timing.lease_ms));
-        self.lease_until = self.lease_until.max(until);
-        let majority = until > now;
-        if majority != leader_leases.majority {
-            leader_leases.majority = majority;
-            effects.push(Effect::Majority(majority));
-        }
-        if !majority {
-            return; // A leader without a majority does not evaluate its peers.
-        }
-        if now >= self.stopping_until && leader_leases.own_incarnation != Some(self.incarnation) {
-            leader_leases.own_incarnation = Some(self.incarnation);
-            let alive = PeerState::Alive {
-                incarnation: self.incarnation,
-            };
-            effects.push(Effect::Peer(self.me, alive));
-        }
-        if leader_leases.own_policy != self.expiry_policy {
-            leader_leases.own_policy = self.expiry_policy;
-            effects.extend(self.expiry_policy.map(|p| Effect::Pledged(self.me, p)));
-        }
-        for (id, peer) in &mut leader_leases.peers {
-            let silent = now.since(peer.last_heard);
-            let timeout_ms = suspicion_timeout_ms(&self.timing, &self.daemon_exits, *id);
-            let stopped_by = peer_stop_deadline(&self.timing, peer);
-            let state = if let Some(incarnation) = peer.incarnation
-                && (silent <= timeout_ms || seeded(Bug::NeverSuspect))
-            {
-                PeerState::Alive { incarnation }
-            } else if silent <= timeout_ms {
-                continue; // Not seen yet in this term, but not silent for long enough either.
-            } else if now > stopped_by
-                && (now > leader_leases.since.plus(self.timing.lease_ms)
-                    || seeded(Bug::NoWaitForOldLeases))
-            {
-                PeerState::Expired
-            } else {
-                PeerState::Lost {
-                    heard: peer.ever_heard,
-                }
-            };
-            if peer.state != Some(state) {
-                peer.state = Some(state);
-                effects.push(Effect::Peer(*id, state));
-            }
-        }
-    }
 }
 
 /// Returns a peer's suspicion timeout. If the peer's daemon exited but its machine is still up, the
@@ -818,41 +384,13 @@ fn suspicion_timeout_ms(timing: &Timing, daemon_exits: &BTreeMap<NodeId, Mono>, 
     }
 }
 
-/// Returns the time by which an unresponsive peer has stopped its resources or been reset by its
-/// watchdog. The time includes the clock drift margin.
-fn peer_stop_deadline(timing: &Timing, peer: &Peer) -> Mono {
-    if seeded(Bug::StopDeadlineForgotten) {
-        return peer.lease_bound;
-    }
-    let watchdog_ms = peer
-        .expiry_policy
-        .map_or(0, |expiry_policy| expiry_policy.watchdog_ms);
-    peer.lease_bound
-        .plus(timing.drift_ms + timing.stop_deadline_ms.max(watchdog_ms))
-}
-
-/// Returns the latest time at which a majority of each voter set is known to have followed this
-/// leader, or `None` if too few voters are known to have done so.
-fn majority_ack_time(
-    voters: &[BTreeSet<NodeId>],
-    followed: &BTreeMap<NodeId, Mono>,
-    me: NodeId,
-    now: Mono,
-) -> Option<Mono> {
-    majority_value(voters, |voter| match voter == me {
-        true => Some(now),
-        false => followed.get(&voter).copied(),
-    })
-}
-
 mod detector;
 mod long_leases;
 mod policy_reports;
 mod slow_heartbeats;
 mod voter_leases;
 
-pub use voter_leases::QUORUM_LEASE_LEVEL;
-use voter_leases::{QuorumLeaseState, announce_quorum_leases};
+use voter_leases::QuorumLeaseState;
 
 #[cfg(test)]
 mod tests;

@@ -25,13 +25,13 @@ mod types;
 
 pub use driver::{Handle, OVERLAP_MS, Settings, Tls, is_duplicate, spawn};
 pub use lease_store::VoterRecordStore;
-pub use machine::{Machine, QUORUM_LEASE_LEVEL};
+pub use machine::Machine;
 pub(crate) use progress::{Progress, Report};
 pub use quorum_lease::{LONGEST_LEASE_MS, VoterConfigId, VoterRecord};
 pub use systole_protocol::presence::Timing;
 pub use types::{
-    AdvertisedPolicy, Effect, Event, LeaderGrant, LeaseRefusal, LeaseSnapshot, PeerState,
-    QuorumHeartbeat, RenewalRequest, VoterResponse,
+    AdvertisedPolicy, Effect, Event, LeaseRefusal, LeaseSnapshot, PeerState, QuorumHeartbeat,
+    VoterResponse,
 };
 #[doc(hidden)]
 pub use types::{ShortLease, Startup};

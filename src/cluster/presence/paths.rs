@@ -114,11 +114,7 @@ impl HeartbeatPaths {
         });
         let lanes = self.lanes.entry(to).or_default();
         let is_unanswered = lanes.waiting.is_some();
-        let number = match request {
-            LeaseRequest::Renewal(renewal) => renewal.ask,
-            LeaseRequest::Heartbeat(heartbeat, ..) => heartbeat.number,
-        };
-        for lane in lanes.select_for_heartbeat(number) {
+        for lane in lanes.select_for_heartbeat(request.0.number) {
             for address in &addresses {
                 let link = self.links.entry((to, *address, generation, *lane));
                 let link = link.or_insert_with(|| {

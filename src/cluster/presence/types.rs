@@ -8,46 +8,13 @@ use super::quorum_lease::{VoterConfigId, VoterRecord};
 use crate::clock::Mono;
 use crate::terms::{LeaseExpiryPolicy, NodeId, Term};
 
-/// A heartbeat that requests a lease from the leader.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RenewalRequest {
-    /// The newest term that the sender has seen, including in votes.
-    pub term: Term,
-    /// The sender.
-    pub node: NodeId,
-    /// The sender's incarnation. It is chosen at random when the daemon starts and changes when the
-    /// node loses its lease. A change invalidates what was known about the node.
-    pub incarnation: u64,
-    /// Sequence number of this request.
-    pub ask: u64,
-    /// The newest grant received in this term, which proves to the leader that its responses
-    /// arrive.
-    pub echo: Option<u64>,
-    /// What the sender will do when the requested lease expires. Older versions do not send this.
-    #[serde(default)]
-    pub pledge: Option<LeaseExpiryPolicy>,
-}
-
-/// The leader's response to a renewal.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaderGrant {
-    /// Term of the leader.
-    pub term: Term,
-    /// Sequence number of the request.
-    pub ask: u64,
-    /// Sequence number of this response within the term.
-    pub grant: u64,
-    /// The lease length, measured from when the request was sent. It is 0 if the leader has no
-    /// majority or does not know whether its responses reach the requesting node.
-    pub valid_ms: u64,
-}
-
-/// A heartbeat that requests a lease promise. With quorum leases it is sent to every voter.
+/// A heartbeat that requests a lease promise. It is sent to every voter.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct QuorumHeartbeat {
     /// The sender.
     pub node: NodeId,
-    /// The sender's incarnation, as in a [`RenewalRequest`].
+    /// The sender's incarnation. It is chosen at random when the daemon starts and changes when the
+    /// node loses its lease. A change invalidates what was known about the node.
     pub life: u64,
     /// Sequence number of this heartbeat, the same for all voters.
     pub number: u64,
@@ -147,7 +114,7 @@ pub struct LeaseRefusal {
     pub ends_in_ms: i64,
     /// The policy that the node last reported to this voter, and its age in milliseconds.
     pub said: Option<(AdvertisedPolicy, u64)>,
-    /// Milliseconds since the voter's last promise to the node. Older releases do not send it.
+    /// Milliseconds since the voter's last promise to the node.
     pub renewed_ago_ms: Option<u64>,
 }
 
@@ -166,9 +133,6 @@ pub enum Event {
         /// Every node of the cluster.
         members: BTreeSet<NodeId>,
     },
-    /// The cluster level, sent once known and whenever it is raised. Quorum leases are used from
-    /// level 2 on. The leader gets this event before it writes anything at the new level.
-    Level(u32),
     /// Identifies the voter configuration of the last [`Event::Leadership`]. Always sent after that
     /// event.
     Roll(VoterConfigId),
@@ -194,18 +158,8 @@ pub enum Event {
         /// The response.
         answer: VoterResponse,
     },
-    /// This node saw a newer term, for example in a vote request. It stops sending renewals to the
-    /// previous leader.
+    /// This node saw a newer term, for example in a vote request.
     TermSeen(Term),
-    /// This node received a renewal request.
-    Renewal(RenewalRequest),
-    /// The leader responded to a renewal request.
-    Grant {
-        /// The leader.
-        from: NodeId,
-        /// The response.
-        grant: LeaderGrant,
-    },
     /// A peer's kernel closed a connection: the peer's daemon exited, but its machine is up. The
     /// peer's guard process stops the resources when the lease expires, unless a new daemon is
     /// running by then. If the old daemon is in fact still running, this event only extends the
@@ -237,10 +191,6 @@ pub enum Event {
 /// An output for the driver to perform or forward.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Send a renewal request to the leader.
-    Ask(NodeId, RenewalRequest),
-    /// Respond to a renewal request.
-    Answer(NodeId, LeaderGrant),
     /// Send a heartbeat to a voter.
     Question(NodeId, QuorumHeartbeat),
     /// Respond to a heartbeat.

@@ -234,12 +234,6 @@ impl World {
         }
         for effect in effects {
             match effect {
-                presence::Effect::Ask(to, renewal) => {
-                    self.send(n, node_index(to), NetMessage::Renewal(renewal));
-                }
-                presence::Effect::Answer(to, grant) => {
-                    self.send(n, node_index(to), NetMessage::Grant(grant))
-                }
                 presence::Effect::Question(to, heartbeat) => {
                     self.send(n, node_index(to), NetMessage::Heartbeat(heartbeat));
                 }

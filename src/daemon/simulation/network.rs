@@ -12,8 +12,6 @@ pub(super) enum NetMessage {
     RaftRequest(RequestId, Vec<u8>),
     /// `None` if the connection was refused.
     RaftResponse(RequestId, Option<Vec<u8>>),
-    Renewal(presence::RenewalRequest),
-    Grant(presence::LeaderGrant),
     Heartbeat(presence::QuorumHeartbeat),
     VoterResponse(presence::VoterResponse),
     Disconnected,
@@ -115,12 +113,6 @@ impl World {
             NetMessage::Disconnected => {
                 replica.on_disconnected(from);
                 self.step_presence(n, presence::Event::HungUp(from));
-            }
-            NetMessage::Renewal(renewal) => {
-                self.step_presence(n, presence::Event::Renewal(renewal))
-            }
-            NetMessage::Grant(grant) => {
-                self.step_presence(n, presence::Event::Grant { from, grant })
             }
             NetMessage::Heartbeat(heartbeat) => {
                 self.step_presence(n, presence::Event::Question(heartbeat))

@@ -316,10 +316,6 @@ impl World {
         self.step_presence(n, presence::Event::Startup(startup));
         // Every component knows the persisted term before it sends anything.
         self.announce_term(n);
-        self.step_presence(
-            n,
-            presence::Event::Level(crate::raft::Level::MAX_SUPPORTED.0),
-        );
         self.nodes[n].daemon.machine.use_lifecycle();
         crate::coordinator::use_lifecycle(&mut self.nodes[n].daemon.coordinator);
         self.step_node(n, Event::OwnershipKept);

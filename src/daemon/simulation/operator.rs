@@ -17,7 +17,7 @@ use crate::cib::status::record;
 use crate::coordinator::ownership;
 use crate::lifecycle::VoteRemoval;
 use crate::node::reports::flatten_transactions;
-use crate::raft::{self, ClusterChange, MemberRole, Outcome, TokenRecord};
+use crate::raft::{self, ClusterChange, MemberRole, TokenRecord};
 use crate::service::{cleanup, live_status, removal};
 use crate::terms::{NodeId, Term};
 use crate::{coordinator, executor};
@@ -310,9 +310,7 @@ impl World {
         self.checks.burst.has_moved_services = true;
         self.spawn(n, |raft| async move {
             raft.change(ClusterChange::AddToken(token)).await.ok()?;
-            if let Outcome::Joined { id } = raft.change(join).await.ok()?.outcome {
-                raft.record_new_member(id, now_s).await.ok()?;
-            }
+            raft.change(join).await.ok()?;
             None
         });
     }

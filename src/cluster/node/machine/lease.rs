@@ -80,9 +80,7 @@ impl Machine {
                 ));
             }
             // The lease driver handles these itself.
-            presence::Effect::Ask(..)
-            | presence::Effect::Answer(..)
-            | presence::Effect::Question(..)
+            presence::Effect::Question(..)
             | presence::Effect::Reply(..)
             | presence::Effect::Note(_) => {}
         }

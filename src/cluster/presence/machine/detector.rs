@@ -78,7 +78,10 @@ impl Machine {
             });
         let votes = |id: &NodeId| self.voters.iter().any(|set| set.contains(id));
         detector.followed.retain(|id, _| votes(id));
-        let ack_time = majority_ack_time(&self.voters, &detector.followed, self.me, now);
+        let ack_time = majority_value(&self.voters, |voter| match voter == self.me {
+            true => Some(now),
+            false => detector.followed.get(&voter).copied(),
+        });
         // Nodes send heartbeats to voters only, so a leader that is no longer a voter receives
         // none.
         let limit_ms =
@@ -180,8 +183,7 @@ impl Machine {
                     tracker.map(|it| it.startup).unwrap_or_default(),
                 )
             };
-            // A node that joined below cluster level 2 (quorum leases) reports its startup only
-            // later. The state always follows, to name the incarnation that the startup describes.
+            // The state always follows, to name the incarnation that the startup describes.
             let is_alive = matches!(state, Some(PeerState::Alive { .. }));
             let has_new_startup =
                 is_alive && detector.startups.insert(id, startup).unwrap_or_default() != startup;
@@ -432,9 +434,6 @@ impl Machine {
     /// promise. The estimate assumes that all voters answered the same heartbeats and will receive
     /// the leader's refusal request in time.
     pub(super) fn peer_lease_expiries(&self, now: Mono) -> Vec<(NodeId, Mono)> {
-        if !self.uses_quorum_leases {
-            return Vec::new();
-        }
         let others = self.members.iter().filter(|id| **id != self.me);
         let long_lease_ms = self.long_lease_ms();
         let end = |id: NodeId| {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::presence::{QuorumHeartbeat, VoterResponse};
 use crate::terms::Disks;
 
 mod large_clusters;
@@ -48,6 +49,16 @@ impl World {
         }
     }
 
+    /// Returns a cluster that node 1 has led for longer than any forgotten promise could last.
+    fn running(n: u32) -> Self {
+        let mut w = Self::new(n);
+        let all: Vec<u32> = (1..=n).collect();
+        w.elect(1, 1, &all);
+        w.run(12_000);
+        assert!(all.iter().all(|id| w.held(*id)));
+        w
+    }
+
     fn elect(&mut self, term: u64, leader: u32, notified: &[u32]) {
         let all: BTreeSet<NodeId> = (1..=self.nodes.len() as u32).map(NodeId).collect();
         for id in notified {
@@ -66,17 +77,6 @@ impl World {
         self.nodes[id as usize - 1].step(self.now, event, &mut effects);
         for effect in effects {
             match effect {
-                Effect::Ask(to, renewal) => {
-                    self.in_flight
-                        .push((self.now.plus(1), id, to.0, Event::Renewal(renewal)));
-                }
-                Effect::Answer(to, grant) => {
-                    let event = Event::Grant {
-                        from: NodeId(id),
-                        grant,
-                    };
-                    self.in_flight.push((self.now.plus(1), id, to.0, event));
-                }
                 Effect::Question(to, heartbeat) => {
                     self.in_flight.push((
                         self.arrival(id, to.0),
@@ -166,7 +166,7 @@ impl World {
 fn all_nodes_hold_a_lease_soon_after_election() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
-    w.run(20);
+    w.run(LeaseDurations::STANDARD.refusal_ms + 2 * T.renew_ms);
     assert!(w.held(1) && w.held(2) && w.held(3));
     assert!(
         w.when(
@@ -178,18 +178,8 @@ fn all_nodes_hold_a_lease_soon_after_election() {
 }
 
 #[test]
-fn single_node_holds_its_own_lease() {
-    let mut w = World::new(1);
-    w.elect(1, 1, &[1]);
-    w.run(5);
-    assert!(w.held(1));
-}
-
-#[test]
 fn partitioned_node_stops_before_it_is_declared_expired() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(1000);
+    let mut w = World::running(3);
     let cut_at = w.now;
     w.isolate(3);
     w.run(4000);
@@ -218,9 +208,7 @@ fn partitioned_node_stops_before_it_is_declared_expired() {
 
 #[test]
 fn partitioned_leader_loses_its_lease_before_successor_may_recover() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(1000);
+    let mut w = World::running(3);
     w.isolate(1);
     let cut_at = w.now;
     w.run(400);
@@ -253,9 +241,7 @@ fn partitioned_leader_loses_its_lease_before_successor_may_recover() {
 
 #[test]
 fn a_leader_without_majority_grants_nothing_beyond_its_own_lease() {
-    let mut w = World::new(5);
-    w.elect(1, 1, &[1, 2, 3, 4, 5]);
-    w.run(1000);
+    let mut w = World::running(5);
     let cut_at = w.now;
     // Leader 1 keeps node 2 only.
     for other in [3, 4, 5] {
@@ -279,9 +265,7 @@ fn a_leader_without_majority_grants_nothing_beyond_its_own_lease() {
 
 #[test]
 fn paused_leader_suspects_no_peer_on_resume() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(1000);
+    let mut w = World::running(3);
     w.stopped.insert(1);
     w.run(900);
     w.stopped.clear();
@@ -298,9 +282,7 @@ fn paused_leader_suspects_no_peer_on_resume() {
 
 #[test]
 fn paused_leader_does_not_revive_lost_peer() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(1000);
+    let mut w = World::running(3);
     w.isolate(3);
     w.run(4000);
     w.stopped.insert(1);
@@ -311,26 +293,20 @@ fn paused_leader_does_not_revive_lost_peer() {
 }
 
 #[test]
-fn voter_in_newer_term_stops_renewing_with_old_leader() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(1000);
+fn leader_loses_its_majority_when_the_voters_are_in_a_newer_term() {
+    let mut w = World::running(3);
     for id in [2, 3] {
         w.step(id, Event::TermSeen(Term(2)));
     }
     let voted = w.now;
     w.run(3000);
-    let lost = w
-        .when(1, &Effect::Majority(false))
-        .expect("no majority follows");
-    assert!(lost.since(voted) <= T.lease_ms + 20);
+    let lost = w.when(1, &Effect::Majority(false));
+    assert!(lost.expect("no majority follows").since(voted) <= T.lease_ms + 20);
 }
 
 #[test]
 fn node_that_lost_its_lease_rejoins_with_new_incarnation() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(500);
+    let mut w = World::running(3);
     assert_eq!(w.reported_incarnations(3), [300]);
     w.isolate(3);
     w.run(3000);
@@ -345,9 +321,7 @@ fn node_that_lost_its_lease_rejoins_with_new_incarnation() {
 
 #[test]
 fn node_that_cannot_receive_counts_as_unresponsive() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(500);
+    let mut w = World::running(3);
     w.cannot_receive.insert(3);
     let since = w.now;
     w.run(10_000);
@@ -420,9 +394,7 @@ fn node_never_seen_is_reported_as_unheard() {
 
 #[test]
 fn fenced_node_that_survives_gets_no_lease_and_stops() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(500);
+    let mut w = World::running(3);
     w.step(1, Event::Condemned(NodeId(3), 300));
     w.run(T.lease_ms + 100);
     assert!(
@@ -442,9 +414,7 @@ fn fenced_node_that_survives_gets_no_lease_and_stops() {
 
 #[test]
 fn fencing_old_incarnation_does_not_affect_new_one() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(500);
+    let mut w = World::running(3);
     w.step(1, Event::Condemned(NodeId(3), 299));
     w.run(T.lease_ms + 100);
     assert!(w.held(3));
@@ -452,9 +422,7 @@ fn fencing_old_incarnation_does_not_affect_new_one() {
 
 #[test]
 fn leader_declared_dead_drops_its_lease_and_changes_incarnation() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(500);
+    let mut w = World::running(3);
     w.step(1, Event::Condemned(NodeId(1), 99));
     w.run(1);
     assert!(w.held(1), "an earlier incarnation was fenced");
@@ -477,9 +445,7 @@ fn leader_declared_dead_drops_its_lease_and_changes_incarnation() {
 
 #[test]
 fn daemon_exit_on_running_machine_gets_time_to_restart() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(500);
+    let mut w = World::running(3);
     w.stopped.insert(3);
     w.step(1, Event::HungUp(NodeId(3)));
     w.run(T.suspect_ms + 300);
@@ -494,9 +460,7 @@ fn daemon_exit_on_running_machine_gets_time_to_restart() {
 
 #[test]
 fn unreachable_machine_is_suspected_despite_closed_connection() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(500);
+    let mut w = World::running(3);
     w.stopped.insert(3);
     w.step(1, Event::HungUp(NodeId(3)));
     w.run(T.suspect_ms / 2);
@@ -508,9 +472,7 @@ fn unreachable_machine_is_suspected_despite_closed_connection() {
 
 #[test]
 fn live_deposed_leader_gets_full_suspicion_timeout() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(1000);
+    let mut w = World::running(3);
     // Node 1's Raft task is slow and electing a successor takes two rounds, but node 1 keeps
     // answering renewal requests.
     for term in [2, 3] {
@@ -529,9 +491,7 @@ fn live_deposed_leader_gets_full_suspicion_timeout() {
 
 #[test]
 fn local_pause_does_not_count_as_peer_silence() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(1000);
+    let mut w = World::running(3);
     w.stopped.extend([1, 2, 3]);
     w.run(T.lease_ms - 200);
     w.stopped.clear();
@@ -543,9 +503,7 @@ fn local_pause_does_not_count_as_peer_silence() {
 
 #[test]
 fn renewals_continue_while_raft_briefly_loses_leader() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(500);
+    let mut w = World::running(3);
     let all: BTreeSet<NodeId> = (1..=3).map(NodeId).collect();
     let (voters, members) = (vec![all.clone()], all);
     w.step(
@@ -571,8 +529,7 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
             disks: Disks::NONE,
         })
     };
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
+    let mut w = World::running(3);
     w.step(3, policy(false));
     w.run(500);
     let policy_reported = |lets_go| {
@@ -610,8 +567,7 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
 
 #[test]
 fn node_with_watchdog_expires_after_watchdog_timeout() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
+    let mut w = World::running(3);
     let watchdog_ms = 5_000;
     w.step(
         3,
@@ -639,212 +595,93 @@ fn node_with_watchdog_expires_after_watchdog_timeout() {
     assert!(expired.since(reset) < 500);
 }
 
-/// Delivers a renewal from node 2 to the leader and returns the effects.
-fn deliver_renewal(leader: &mut Machine, now: Mono, renewal: &RenewalRequest) -> Vec<Effect> {
-    let mut effects = Vec::new();
-    leader.step(now, Event::Renewal(renewal.clone()), &mut effects);
-    effects
-}
-
-fn renewal_request(incarnation: u64, ask: u64) -> RenewalRequest {
-    RenewalRequest {
-        term: Term(1),
-        node: NodeId(2),
-        incarnation,
-        ask,
-        echo: None,
-        pledge: None,
+/// Returns node 3's next heartbeat to node 1, which has been delivered.
+fn next_heartbeat(w: &mut World) -> QuorumHeartbeat {
+    loop {
+        w.run(1);
+        let sent = w.in_flight.iter().find_map(|it| match it {
+            (_, 3, 1, Event::Question(heartbeat)) => Some(heartbeat.clone()),
+            _ => None,
+        });
+        if let Some(heartbeat) = sent {
+            w.run(1);
+            return heartbeat;
+        }
     }
 }
 
-/// Returns the leader of a two-node cluster and its newest grant. The leader has a majority because
-/// its peer has echoed a grant.
-fn leader_of_two(now: Mono) -> (Machine, u64) {
-    let mut leader = Machine::new(NodeId(1), 100, T);
-    let all: BTreeSet<NodeId> = [1, 2].map(NodeId).into();
-    let elected = Event::Leadership {
-        term: Term(1),
-        leader: Some(NodeId(1)),
-        voters: vec![all.clone()],
-        members: all,
-    };
-    leader.step(now, elected, &mut Vec::new());
-    let grant = granted(&deliver_renewal(
-        &mut leader,
-        now,
-        &renewal_request(7, 5_000),
-    ))
-    .expect("answered");
-    let echoed = RenewalRequest {
-        echo: Some(grant.grant),
-        ..renewal_request(7, 5_001)
-    };
-    let grant = granted(&deliver_renewal(&mut leader, now.plus(1), &echoed)).expect("answered");
-    assert!(grant.valid_ms > 0, "a majority follows");
-    (leader, grant.grant)
-}
-
-fn granted(effects: &[Effect]) -> Option<LeaderGrant> {
-    effects.iter().find_map(|effect| match effect {
-        Effect::Answer(_, grant) => Some(grant.clone()),
-        _ => None,
-    })
-}
-
-#[test]
-fn duplicate_request_is_answered_once() {
-    let now = Mono(20_000);
-    let (mut leader, _) = leader_of_two(now);
-    let before = leader.snapshot(now.plus(2));
-    let again = deliver_renewal(&mut leader, now.plus(2), &renewal_request(7, 5_001));
-    assert_eq!(granted(&again), None);
-    assert_eq!(
-        leader.snapshot(now.plus(2)),
-        before,
-        "a duplicate changes no state"
-    );
-}
-
-#[test]
-fn delayed_duplicate_request_is_no_sign_of_life() {
-    let now = Mono(20_000);
-    let (mut leader, _) = leader_of_two(now);
+/// Delivers a heartbeat to node 1, and returns whether it made a promise.
+fn is_promised(w: &mut World, heartbeat: &QuorumHeartbeat) -> bool {
     let mut effects = Vec::new();
-    for ms in 1..=T.suspect_ms + 10 {
-        let at = now.plus(1 + ms);
-        // The node's last request keeps arriving, as if delayed on another path.
-        effects.extend(deliver_renewal(&mut leader, at, &renewal_request(7, 5_001)));
-    }
-    let suspect = Effect::Peer(NodeId(2), PeerState::Lost { heard: true });
-    assert!(effects.contains(&suspect), "{effects:?}");
-    assert_eq!(granted(&effects), None, "a duplicate gets no lease");
+    w.nodes[0].step(w.now, Event::Question(heartbeat.clone()), &mut effects);
+    let promises = |it: &Effect| matches!(it, Effect::Reply(_, reply) if reply.promise_ms > 0);
+    effects.iter().any(promises)
 }
 
 #[test]
-fn delayed_request_of_earlier_incarnation_is_ignored() {
-    let now = Mono(20_000);
-    let (mut leader, _) = leader_of_two(now);
-    let keeps_running = RenewalRequest {
-        pledge: Some(LeaseExpiryPolicy {
-            lets_go: false,
-            watchdog_ms: 0,
-            disks: Disks::NONE,
-        }),
-        ..renewal_request(8, 6_000)
-    };
-    assert!(granted(&deliver_renewal(&mut leader, now.plus(5), &keeps_running)).is_some());
-    let stops = RenewalRequest {
-        pledge: Some(LeaseExpiryPolicy {
-            lets_go: true,
-            watchdog_ms: 9,
-            disks: Disks::NONE,
-        }),
-        ..renewal_request(7, 5_002)
-    };
-    assert_eq!(
-        deliver_renewal(&mut leader, now.plus(6), &stops),
-        [],
-        "an earlier incarnation is ignored"
-    );
-    let unheard = RenewalRequest {
-        incarnation: 6,
-        ..stops.clone()
-    };
-    assert_eq!(
-        deliver_renewal(&mut leader, now.plus(7), &unheard),
-        [],
-        "an unknown but older incarnation is ignored"
-    );
-    let view = leader.snapshot(now.plus(8));
-    assert_eq!(view.peers[0].1, PeerState::Alive { incarnation: 8 });
-    assert!(
-        view.pledges
-            .iter()
-            .all(|(_, expiry_policy)| !expiry_policy.lets_go)
-    );
-
-    // After a reboot, the node's sequence numbers start low again. The leader accepts them only
-    // after the suspicion timeout.
-    let booted = renewal_request(9, 40);
-    let mut later = now.plus(8);
-    assert_eq!(deliver_renewal(&mut leader, later, &booted), []);
-    while later < now.plus(5 + T.suspect_ms) {
-        later = later.plus(50);
-        leader.step(later, Event::Tick, &mut Vec::new());
+fn duplicate_heartbeat_gets_no_promise_and_is_no_sign_of_life() {
+    let mut w = World::running(3);
+    let heartbeat = next_heartbeat(&mut w);
+    w.stopped.insert(3);
+    for _ in 0..T.lease_ms / 10 {
+        w.run(10);
+        assert!(!is_promised(&mut w, &heartbeat));
     }
-    assert!(granted(&deliver_renewal(&mut leader, later, &booted)).is_some());
+    assert!(w.declared_lost(1, 3).is_some());
 }
 
 #[test]
-fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
-    let now = Mono(20_000);
-    let mut follower = Machine::new(NodeId(2), 7, T);
-    let all: BTreeSet<NodeId> = [1, 2].map(NodeId).into();
-    let mut effects = Vec::new();
-    let elected = Event::Leadership {
-        term: Term(1),
-        leader: Some(NodeId(1)),
-        voters: vec![all.clone()],
-        members: all,
-    };
-    follower.step(now, elected, &mut effects);
-    let seq = effects.iter().find_map(|effect| match effect {
-        Effect::Ask(_, renewal) => Some(renewal.ask),
-        _ => None,
-    });
-    let grant = LeaderGrant {
-        term: Term(1),
-        ask: seq.expect("the follower sends a renewal request"),
-        grant: 1,
-        valid_ms: 500,
-    };
-    let deliver_grant = |at: Mono, follower: &mut Machine| {
-        let event = Event::Grant {
-            from: NodeId(1),
-            grant: grant.clone(),
+fn delayed_heartbeat_of_earlier_incarnation_is_ignored() {
+    let mut w = World::running(3);
+    let earlier = next_heartbeat(&mut w);
+    w.run(500);
+    w.nodes[2] = Machine::new(NodeId(3), 301, T);
+    w.elect(1, 1, &[3]);
+    w.run(2_000);
+    for life in [300, 299] {
+        let delayed = QuorumHeartbeat {
+            life,
+            number: earlier.number + 1,
+            ..earlier.clone()
         };
-        follower.step(at, event, &mut Vec::new());
-        follower.snapshot(at)
-    };
-    assert_eq!(
-        deliver_grant(now.plus(3), &mut follower).until,
-        now.plus(500)
-    );
-    let near_misses = follower.snapshot(now).near_misses;
-    for late in [4, 100, 200, 300, 400, 499] {
-        let view = deliver_grant(now.plus(late), &mut follower);
-        assert_eq!(
-            view.until,
-            now.plus(500),
-            "the lease is measured from the request"
-        );
-        assert_eq!(view.near_misses, near_misses, "no renewal");
-        assert_eq!(
-            follower.last_leader_response,
-            Some((NodeId(1), now.plus(3)))
-        );
+        assert!(!is_promised(&mut w, &delayed), "incarnation {life}");
     }
-    let view = deliver_grant(now.plus(501), &mut follower);
-    assert!(!view.held, "a duplicate grant does not restore the lease");
+    w.run(500);
+    assert_eq!(w.reported_incarnations(3), [300, 301]);
+}
+
+#[test]
+fn duplicate_response_does_not_extend_the_lease() {
+    let mut w = World::running(3);
+    let heartbeat = next_heartbeat(&mut w);
+    w.run(5);
+    w.isolate(3);
+    let until = w.nodes[2].snapshot(w.now).until;
+    let response = VoterResponse {
+        number: heartbeat.number,
+        term: Term(1),
+        promise_ms: T.lease_ms,
+        ..VoterResponse::default()
+    };
+    while w.now <= until {
+        w.run(50);
+        for from in [NodeId(1), NodeId(2)] {
+            let answer = response.clone();
+            w.step(3, Event::Answer { from, answer });
+        }
+    }
+    assert!(!w.held(3), "the lease is measured from the request");
 }
 
 #[test]
 fn later_incarnation_uses_higher_sequence_numbers() {
-    let first_seq = |now: Mono| {
-        let mut machine = Machine::new(NodeId(2), 7, T);
-        let all: BTreeSet<NodeId> = [1, 2].map(NodeId).into();
-        let mut effects = Vec::new();
-        let elected = Event::Leadership {
-            term: Term(1),
-            leader: Some(NodeId(1)),
-            voters: vec![all.clone()],
-            members: all,
+    let first_number = |now: Mono| {
+        let mut w = World {
+            now,
+            ..World::new(3)
         };
-        machine.step(now, elected, &mut effects);
-        effects.iter().find_map(|effect| match effect {
-            Effect::Ask(_, renewal) => Some(renewal.ask),
-            _ => None,
-        })
+        w.elect(1, 1, &[3]);
+        next_heartbeat(&mut w).number
     };
-    assert!(first_seq(Mono(30_000)) > first_seq(Mono(29_000)));
+    assert!(first_number(Mono(30_000)) > first_number(Mono(29_000)));
 }

@@ -10,9 +10,6 @@ use crate::presence::types::{
     AdvertisedPolicy, LeaseRefusal, QuorumHeartbeat, ShortLease, VoterResponse,
 };
 
-/// The cluster level from which quorum leases are used.
-pub const QUORUM_LEASE_LEVEL: u32 = 2;
-
 /// Number of heartbeats without any response after which an incarnation is replaced.
 const MAX_IGNORED_HEARTBEATS: usize = 64;
 
@@ -44,8 +41,7 @@ pub(super) struct QuorumLeaseState {
     /// End of the last pause of this thread or of the network. Heartbeats may have been delayed.
     pub(super) paused_until: Mono,
     /// When this voter began to track renewals. Before that time, any lease may have been renewed
-    /// without its knowledge: by an earlier daemon on this node, or by a leader under the older
-    /// protocol.
+    /// without its knowledge, by an earlier daemon on this node.
     pub(super) tracking_since: Mono,
     /// Tracks when each node's lease was last renewed. It reuses `RefusalTracker`, which computes
     /// when promises end, by treating each renewal as a promise of length zero.
@@ -296,76 +292,16 @@ fn unleased_timeout_ms(suspect_ms: u64) -> u64 {
     suspect_ms + LeaseDurations::STANDARD.refusal_ms
 }
 
-/// Tells a node that still requests leases from the leader to switch to quorum leases.
-pub(super) fn announce_quorum_leases(
-    renewal: &RenewalRequest,
-    term: Term,
-    effects: &mut Vec<Effect>,
-) {
-    let response = VoterResponse {
-        number: renewal.ask,
-        term,
-        ..VoterResponse::default()
-    };
-    effects.push(Effect::Reply(renewal.node, response));
-}
-
 impl Machine {
-    /// Switches to quorum leases. The current lease and the leader's peer state carry over.
-    pub(super) fn switch_to_quorum_leases(&mut self, now: Mono) {
-        if self.uses_quorum_leases {
-            return;
-        }
-        self.uses_quorum_leases = true;
-        self.next_heartbeat_at = now;
-        // Count the leader's last grant as a renewal; otherwise the short lease would lapse at
-        // once.
-        self.renewed_at = self.lease_until.minus(self.timing.lease_ms);
-        self.quorum.tracking_since = now;
-        if self.quorum.records.durable().is_none() {
-            self.quorum.voter.start_granting(now);
-        }
-        let Some(leader_leases) = self.leader_leases.take() else {
-            return;
-        };
-        let mut detector = DetectorState {
-            since: leader_leases.since,
-            followed: leader_leases.followed,
-            majority: leader_leases.majority,
-            ..DetectorState::default()
-        };
-        for (id, peer) in leader_leases.peers {
-            let tracker = self.quorum.peers.entry(id).or_default();
-            tracker.incarnations = peer.incarnations;
-            tracker.last_heard = peer
-                .incarnation
-                .map(|incarnation| (peer.last_heard, incarnation));
-            tracker.last_delivered = Some(peer.last_delivered);
-            tracker.dead_incarnation = peer.fenced_incarnation;
-            detector
-                .reported
-                .extend(peer.state.map(|state| (id, state)));
-            detector
-                .policies
-                .extend(peer.expiry_policy.map(|expiry_policy| (id, expiry_policy)));
-        }
-        self.quorum.detector = Some(detector);
-    }
-
     /// Returns how long an incarnation may wait for its first lease before it ends.
     pub(super) fn first_lease_timeout_ms(&self) -> u64 {
-        match self.uses_quorum_leases {
-            true => unleased_timeout_ms(self.timing.suspect_ms),
-            false => self.timing.suspect_ms,
-        }
+        unleased_timeout_ms(self.timing.suspect_ms)
     }
 
     /// Whether no voter has answered any of this incarnation's many heartbeats. A voter of an
     /// earlier release ignores it for good if a heartbeat from before a restart overtakes it.
     pub(super) fn is_ignored_by_voters(&self) -> bool {
-        self.uses_quorum_leases
-            && self.quorum.answered.is_empty()
-            && self.sent_heartbeats.len() >= MAX_IGNORED_HEARTBEATS
+        self.quorum.answered.is_empty() && self.sent_heartbeats.len() >= MAX_IGNORED_HEARTBEATS
     }
 
     /// Detects loss of contact with a majority. That indicates a network failure, after which the
@@ -469,7 +405,6 @@ impl Machine {
         heartbeat: QuorumHeartbeat,
         effects: &mut Vec<Effect>,
     ) {
-        self.switch_to_quorum_leases(now);
         let voter_config = self.quorum.newest_voter_config();
         let (node, wanted_ms) = (heartbeat.node, self.permitted_promise_ms(now, &heartbeat));
         // If this node's own heartbeat is due soon, send it now. This synchronizes the nodes, so
@@ -611,7 +546,6 @@ impl Machine {
 
     /// Handles a voter's response.
     pub(super) fn on_voter_response(&mut self, now: Mono, from: NodeId, response: &VoterResponse) {
-        self.switch_to_quorum_leases(now);
         let sent_at = self
             .sent_heartbeats
             .iter()

@@ -47,8 +47,6 @@ struct Bound {
     elections: u8,
     /// Whether node 1 becomes the only voter, by joint consensus.
     changes: bool,
-    /// Whether the cluster has just switched from leader-granted leases to promises.
-    leader_granted: bool,
     /// Whether the leader persists voter records and reads them after a restart. If set, the leader
     /// is the only node that restarts.
     records: bool,
@@ -62,7 +60,6 @@ const NO_FAULTS: Bound = Bound {
     restarts: 0,
     elections: 0,
     changes: false,
-    leader_granted: false,
     records: false,
     reached: (&[0, 1, 2], &[0, 1, 2]),
 };
@@ -102,8 +99,6 @@ struct World {
     /// The newest configuration in the leader's log. The leader's lease module may learn of it
     /// slightly later.
     newest_config: u8,
-    /// Which nodes have switched to promises.
-    promises: [bool; 3],
     records: [VoterRecordTracker; 3],
     /// Each node's voter record on disk, and the voter record being written.
     disks: [(Option<VoterRecord>, Option<VoterRecord>); 3],
@@ -128,10 +123,6 @@ enum Step {
     Elect,
     Propose,
     Learn(usize),
-    /// The leader grants a lease under the older protocol.
-    Grant,
-    /// A node switches to promises.
-    SwitchToPromises(usize),
     /// A voter record reaches the disk; its node may be notified afterwards.
     Write(usize),
     RecordPersisted(usize),
@@ -216,7 +207,6 @@ impl World {
             }),
             voter_configs: [0; 3],
             newest_config: 0,
-            promises: [!budget.leader_granted; 3],
             records: std::array::from_fn(|_| VoterRecordTracker::default()),
             disks: [(None, None); 3],
             holder: LeaseHolder::default(),
@@ -260,21 +250,18 @@ impl World {
             false => LENGTHS.longest_ms..=LENGTHS.longest_ms,
         };
         for voter in 0..3 {
-            let can_request = self.promises[0] && self.budget.reached.0.contains(&voter);
+            let can_request = self.budget.reached.0.contains(&voter);
             for ms in lengths.clone().filter(|_| can_request) {
                 steps.push(Step::RequestLease(voter, ms, false));
                 steps.extend((late && voter != 0).then_some(Step::RequestLease(voter, ms, true)));
             }
-            if self.promises[self.leader] && self.budget.reached.1.contains(&voter) {
+            if self.budget.reached.1.contains(&voter) {
                 let far = late && voter != self.leader;
                 steps.push(Step::RefusalRequest(voter, false));
                 steps.extend(far.then_some(Step::RefusalRequest(voter, true)));
             }
             if self.budget.restarts > 0 && (voter == self.leader || !self.budget.records) {
                 steps.push(Step::Restart(voter));
-            }
-            if !self.promises[voter] {
-                steps.push(Step::SwitchToPromises(voter));
             }
             match self.disks[voter] {
                 (_, None) => {}
@@ -290,9 +277,6 @@ impl World {
         }
         if self.budget.elections > 0 {
             steps.push(Step::Elect);
-        }
-        if self.promises.iter().filter(|knows| !**knows).count() >= 2 {
-            steps.push(Step::Grant);
         }
         steps
     }
@@ -357,8 +341,6 @@ impl World {
                         .set_voter_config(voter_config(self.voter_configs[node]));
                 }
             }
-            Step::Grant => self.held_until = self.held_until.max(NOW.plus(LENGTHS.longest_ms)),
-            Step::SwitchToPromises(node) => self.switch_to_promises(node),
             Step::Write(node) => self.disks[node].0 = self.disks[node].1,
             Step::RecordPersisted(node) => {
                 self.disks[node].1 = None;
@@ -374,19 +356,12 @@ impl World {
 
     fn write_record_if_due(&mut self) {
         let (node, own) = (self.leader, voter_config(self.voter_configs[self.leader]));
-        if !self.budget.records || !self.promises[node] {
+        if !self.budget.records {
             return;
         }
         let trackers = (&mut self.voters[node], &self.refusal_trackers[node]);
         if let Some(record) = self.records[node].next_to_write(NOW, LENGTHS, trackers, (own, own)) {
             self.disks[node].1 = Some(record);
-        }
-    }
-
-    fn switch_to_promises(&mut self, node: usize) {
-        if !self.promises[node] {
-            self.promises[node] = true;
-            self.voters[node].start_granting(NOW);
         }
     }
 
@@ -406,7 +381,6 @@ impl World {
                 voter_config: theirs,
                 wanted,
             } => {
-                self.switch_to_promises(voter);
                 let voter_configs = (
                     voter_config(theirs),
                     voter_config(self.voter_configs[voter]),
@@ -428,7 +402,6 @@ impl World {
                 voter,
                 sent_at,
             } => {
-                self.switch_to_promises(voter);
                 let ends = self.voters[voter].refuse(NOW, NodeId(0));
                 let refusal = Message::Refusal {
                     requester,
@@ -506,7 +479,7 @@ impl World {
 }
 
 /// The fault scenarios to explore.
-const SCENARIOS: [Bound; 9] = [
+const SCENARIOS: [Bound; 8] = [
     NO_FAULTS,
     Bound {
         lengths: true,
@@ -518,10 +491,6 @@ const SCENARIOS: [Bound; 9] = [
     },
     Bound {
         elections: 1,
-        ..NO_FAULTS
-    },
-    Bound {
-        leader_granted: true,
         ..NO_FAULTS
     },
     Bound {
@@ -582,10 +551,6 @@ fn scenario_for(bug: Bug) -> Bound {
             records: true,
             restarts: 1,
             reached: (&[0, 2], &[1]),
-            ..NO_FAULTS
-        },
-        Bug::OlderLeasesForgotten => Bound {
-            leader_granted: true,
             ..NO_FAULTS
         },
         _ => NO_FAULTS,

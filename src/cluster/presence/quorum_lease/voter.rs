@@ -51,13 +51,6 @@ impl Voter {
         self.startup_wait_until = Mono(0);
     }
 
-    /// Switches to promises. Until now this voter followed a leader that granted leases.
-    pub(crate) fn start_granting(&mut self, now: Mono) {
-        if !seeded(Bug::OlderLeasesForgotten) {
-            self.forgotten_until = now.plus(self.lengths.longest_ms);
-        }
-    }
-
     /// Sets the maximum length of future promises.
     pub(super) fn set_limit_ms(&mut self, limit_ms: u64) {
         self.limit_ms = limit_ms;

@@ -7,7 +7,6 @@ const LEARNER: u32 = 12;
 fn large_cluster() -> World {
     let mut w = World::new(LEARNER);
     for id in 1..=LEARNER {
-        w.step(id, Event::Level(QUORUM_LEASE_LEVEL));
         w.step(id, Event::LossTimeout(5_000));
         let event = Event::Leadership {
             term: Term(1),

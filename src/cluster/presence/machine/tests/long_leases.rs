@@ -17,7 +17,6 @@ fn with_long_timeout(nodes: &[u32]) -> World {
 fn restart(w: &mut World, id: u32, loss_ms: u64) {
     let machine = Machine::new(NodeId(id), w.now.0 << 33, T);
     w.nodes[id as usize - 1] = machine.with_voter_record(w.records.get(&id).copied());
-    w.step(id, Event::Level(3));
     w.step(id, Event::LossTimeout(loss_ms));
 }
 

@@ -8,7 +8,6 @@ const LOSS_MS: u64 = 5_000;
 pub(super) fn settled() -> World {
     let mut w = World::new(3);
     for id in 1..=3 {
-        w.step(id, Event::Level(3));
         w.step(id, Event::LossTimeout(LOSS_MS));
     }
     w.elect(1, 1, &[1, 2, 3]);
@@ -238,45 +237,6 @@ fn the_leader_proves_the_end_of_a_short_lease_only_after_the_node_has_seen_it() 
     w.cut.clear();
     w.run(2 * LOSS_MS);
     assert_eq!((w.declared_lost(1, 2), w.lost(2)), (None, None));
-}
-
-#[test]
-fn the_short_lease_carries_over_the_switch_to_quorum_leases() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    // Voters that have just started grant nothing yet.
-    w.run(300);
-    for id in 1..=3 {
-        w.step(id, Event::Level(3));
-        w.step(id, Event::LossTimeout(LOSS_MS));
-    }
-    for _ in 0..200 {
-        for node in &w.nodes {
-            let view = node.snapshot(w.now);
-            assert!(
-                view.held && w.now.since(view.heard) < T.lease_ms,
-                "{view:?}"
-            );
-        }
-        w.run(10);
-    }
-}
-
-#[test]
-fn a_short_lease_from_the_leader_is_awaited_after_the_switch() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(12_000);
-    w.isolate(2);
-    for id in 1..=3 {
-        w.step(id, Event::Level(3));
-        w.step(id, Event::LossTimeout(LOSS_MS));
-    }
-    w.step(1, short_lease_of_2(T.lease_ms));
-    w.run(1_500);
-    let proof = w.nodes[0].snapshot(w.now).lapses[0];
-    let unrenewed_since = proof.unrenewed_since.expect("a majority refuses");
-    assert!(w.nodes[1].snapshot(w.now).heard <= unrenewed_since);
 }
 
 #[test]

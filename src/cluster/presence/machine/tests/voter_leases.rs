@@ -5,16 +5,9 @@ use crate::terms::Disks;
 
 const SECOND: u64 = 1_000;
 
-/// Returns a cluster that has used quorum leases for a long time.
+/// Returns a cluster that has run for a long time, with an empty log.
 fn quorum_lease_cluster(n: u32) -> World {
-    let mut w = World::new(n);
-    for id in 1..=n {
-        w.step(id, Event::Level(2));
-    }
-    let all: Vec<u32> = (1..=n).collect();
-    w.elect(1, 1, &all);
-    w.run(12 * SECOND);
-    assert!(all.iter().all(|id| w.held(*id)));
+    let mut w = World::running(n);
     w.log.clear();
     w
 }
@@ -144,45 +137,6 @@ fn lease_with_fence_device_outlasts_switch_reboot() {
 }
 
 #[test]
-fn nodes_switch_to_quorum_leases_in_any_order() {
-    for order in [[1, 2, 3], [3, 2, 1], [2, 3, 1]] {
-        let mut w = World::new(3);
-        w.elect(1, 1, &[1, 2, 3]);
-        w.run(3 * SECOND);
-        w.log.clear();
-        for id in order {
-            w.step(id, Event::Level(2));
-            w.run(700);
-        }
-        w.run(3 * SECOND);
-        for id in 1..=3 {
-            assert_eq!(w.lost(id), None, "{order:?}");
-            assert_eq!(w.declared_lost(1, id), None, "{order:?}");
-            assert!(w.nodes[id as usize - 1].uses_quorum_leases);
-        }
-        assert!(
-            w.reported_incarnations(3).is_empty(),
-            "{order:?}: no incarnation changes"
-        );
-    }
-}
-
-#[test]
-fn leader_granted_lease_is_awaited_after_switch() {
-    let mut w = World::new(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(SECOND);
-    w.isolate(3);
-    for id in 1..=2 {
-        w.step(id, Event::Level(2));
-    }
-    let raised = w.now;
-    w.run(12 * SECOND);
-    let expired = w.expired(1, 3).expect("proven");
-    assert!(expired.since(raised) >= LeaseDurations::STANDARD.longest_ms);
-}
-
-#[test]
 fn every_voter_notifies_fenced_incarnation() {
     let mut w = quorum_lease_cluster(3);
     w.cut.insert((1, 3));
@@ -201,9 +155,6 @@ fn every_voter_notifies_fenced_incarnation() {
 fn node_with_slower_profile_gets_its_own_timeouts() {
     let mut w = World::new(3);
     w.nodes[2] = Machine::new(NodeId(3), 300, Timing::WAN);
-    for id in 1..=3 {
-        w.step(id, Event::Level(2));
-    }
     w.elect(1, 1, &[1, 2, 3]);
     w.run(15 * SECOND);
     assert!(w.held(3));
@@ -242,7 +193,6 @@ fn leader_learns_latest_expiry_policy_from_other_voters() {
 fn voter_restart_costs_no_node_its_lease() {
     let mut w = quorum_lease_cluster(3);
     w.nodes[1] = Machine::new(NodeId(2), 201, T);
-    w.step(2, Event::Level(2));
     w.elect(1, 1, &[2]);
     w.run(5 * SECOND);
     assert_eq!((w.lost(1), w.lost(3)), (None, None));
@@ -251,7 +201,6 @@ fn voter_restart_costs_no_node_its_lease() {
     // the voter may have made has expired.
     let mut w = quorum_lease_cluster(3);
     w.nodes[1] = Machine::new(NodeId(2), 201, T);
-    w.step(2, Event::Level(2));
     w.elect(1, 1, &[2]);
     let restarted = w.now;
     w.isolate(3);
@@ -273,7 +222,6 @@ fn restarted_voter_with_note_does_not_delay_recovery() {
         assert_eq!(record.map(|record| record.longest_ms), Some(T.lease_ms));
         let daemon = Machine::new(NodeId(id), 200 + u64::from(id), T);
         w.nodes[id as usize - 1] = daemon.with_voter_record(record);
-        w.step(id, Event::Level(2));
     }
     w.elect(2, 1, &[1, 2]);
     for id in [1, 2] {
@@ -307,7 +255,6 @@ fn voter_makes_long_promises_once_limit_is_persisted() {
 #[test]
 fn node_gets_a_lease_although_its_previous_boot_was_heard_last() {
     let mut w = World::new(3);
-    (1..=3).for_each(|id| w.step(id, Event::Level(QUORUM_LEASE_LEVEL)));
     w.cannot_receive.insert(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -346,7 +293,6 @@ fn voter_that_heard_a_previous_daemon_last_still_backs_the_lease() {
 #[test]
 fn node_that_no_voter_answers_starts_another_incarnation() {
     let mut w = World::new(3);
-    (1..=3).for_each(|id| w.step(id, Event::Level(QUORUM_LEASE_LEVEL)));
     w.isolate(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(12 * SECOND);
@@ -356,7 +302,6 @@ fn node_that_no_voter_answers_starts_another_incarnation() {
 #[test]
 fn sole_voter_gets_its_lease_immediately() {
     let mut w = World::new(1);
-    w.step(1, Event::Level(2));
     w.elect(1, 1, &[1]);
     w.run(5);
     assert!(w.held(1));
