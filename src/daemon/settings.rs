@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use super::outcome::{rpc_failure, run_and_report};
 use crate::process::{self, ProcessExit, ProcessSpec};
-use crate::rpc::{self, Paths};
+use crate::raft::{Level, UPGRADE_STEP};
+use crate::rpc::{self, AdminRequest, AdminResponse, Paths};
 use crate::terms::CrmExit;
 
 const COMMAND: &str = "check-settings";
 const STORE_FILE: &str = "raft.redb";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of the last inspection, so that a status request reads no file.
 static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
@@ -42,9 +44,29 @@ pub fn check_settings(args: &CheckSettingsArgs) -> ExitCode {
                 );
                 (CrmExit::CONFIG, text)
             })?;
+            check_running_level(&paths).map_err(|why| (CrmExit::CONFIG, why))?;
         }
         Ok(warnings.join("\n"))
     })
+}
+
+/// Fails if a daemon is running in a cluster that this release could not rejoin.
+fn check_running_level(paths: &Paths) -> Result<(), String> {
+    let response = UnixStream::connect(&paths.socket).ok().and_then(|_| {
+        rpc::call_blocking(&paths.socket, &AdminRequest::Status, STATUS_TIMEOUT).ok()
+    });
+    let Some(AdminResponse::Status(status)) = response else {
+        return Ok(());
+    };
+    // The first release reports no level.
+    let level = serde_json::from_value(status.more["level"]["now"].clone()).unwrap_or(Level::FIRST);
+    // A node that has just joined knows neither the members nor the level.
+    match status.members.is_empty() || level >= Level::MAX_SUPPORTED {
+        true => Ok(()),
+        false => Err(format!(
+            "the running cluster is at level {level}, which a reload cannot upgrade: {UPGRADE_STEP}"
+        )),
+    }
 }
 
 /// Returns a closure that runs [`check_node_files`], for another thread.
@@ -113,8 +135,6 @@ pub(super) async fn check_with(program: &Path, paths: &Paths) -> Result<(), Stri
     let output = ended.stderr.text();
     match ended.how {
         ProcessExit::Exited(0) => Ok(()),
-        // An earlier release lacks the command.
-        ProcessExit::Exited(code) if code == CrmExit::USAGE.0 => last_problem().map_or(Ok(()), Err),
         ProcessExit::Exited(code) if code == CrmExit::CONFIG.0 => Err(output.trim().into()),
         how => Err(format!(
             "failed to run `{} {COMMAND}` ({how:?}) {output}",

@@ -98,6 +98,10 @@ cp -a %{systole_root}/. %{buildroot}
 /usr/share/man/man8/keepalived*
 %doc /usr/share/doc/systole-keepalived
 
+%pre
+. steps
+refuse_live_upgrade
+
 %post
 . steps
 installed
