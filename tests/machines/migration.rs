@@ -1,39 +1,29 @@
-//! Migration of existing clusters: from Pacemaker to Systole and back, and from Systole's first
-//! release.
+//! Migration of existing clusters: from Pacemaker to Systole and back, and from a manual
+//! installation to the package.
 
 use super::Test;
 use super::cluster::{ADDRESS, Cluster, HOSTS, block, found, install, package};
 use super::lab::Lab;
-use super::released::{released, unpack_program};
+use super::released::unpack_last_release;
 use super::short::database;
 
-pub(crate) const TESTS: &[Test] = &[(
-    "the_package_replaces_a_manually_installed_first_release",
-    by_hand,
-)];
+pub(crate) const TESTS: &[Test] = &[("the_package_replaces_a_manually_installed_release", by_hand)];
 
 const PAGE: &str = include_str!("../../docs/pacemaker.md");
 /// Succeeds once the database's recurring monitor has reported it as running.
 const MONITORED: &str = "cibadmin -Q | grep 'id=.db_monitor_20000' | grep -q 'rc-code=.0'";
 
-/// The only release that was installed without a package.
-const FIRST_RELEASE: &str = "d1bc13c";
-
 /// Prints the PID of the database, which must not be restarted.
 const DATABASE: &str = "systemctl show -p MainPID --value postgresql@15-main";
 
-/// Wipes the cluster on all machines and sets it up as in the first release's README, then installs
+/// Wipes the cluster on all machines and sets up the last release without a package, then installs
 /// the package over it.
 fn by_hand(cluster: &Cluster) {
-    let Some(release) = released()
-        .into_iter()
-        .find(|it| it.ends_with(FIRST_RELEASE))
-    else {
-        return;
-    };
     let dir = tempfile::tempdir().unwrap();
     let program = dir.path().join("systole");
-    unpack_program(&release, &program);
+    if !unpack_last_release(&program) {
+        return;
+    }
     for host in HOSTS {
         cluster.run(
             host,
@@ -85,10 +75,6 @@ fn by_hand(cluster: &Cluster) {
         );
         assert_eq!(units, "enabled\n/lib/systemd/system/systole.service");
     }
-    cluster.until(
-        HOSTS[0],
-        "crm cluster status --json | grep -q '\"now\": *[2-9]'",
-    );
 }
 
 /// Migrates a cluster of Debian's Pacemaker and back, with the exact commands from the migration

@@ -58,6 +58,7 @@ mod runner;
 mod sbd;
 mod secrets;
 mod service;
+mod stored;
 mod takeover;
 mod two_nodes;
 mod upgrade;
@@ -138,6 +139,7 @@ fn scenarios() -> Vec<Scenario> {
         recovery::SCENARIOS,
         automation::SCENARIOS,
         impairment::SCENARIOS,
+        stored::SCENARIOS,
         upgrade::SCENARIOS,
     ]
     .concat()

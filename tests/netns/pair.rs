@@ -28,7 +28,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("pair::reloads_in_place", reloads_in_place),
     ("pair::starts_from_nothing", starts_from_nothing),
     ("pair::matches_keepalived", matches_keepalived),
-    ("pair::converts_a_released_pair", converts_a_released_pair),
+    (
+        "pair::takes_over_from_vrrp_resources",
+        takes_over_from_vrrp_resources,
+    ),
     ("pair::refuses_data", refuses_data),
     ("pair::gains_a_witness", gains_a_witness),
     ("pair::is_offered_to_two_voters", is_offered_to_two_voters),
@@ -489,35 +492,25 @@ fn reloads_in_place() {
     }
 }
 
-fn converts_a_released_pair() {
-    let Some(release) = crate::released::released()
-        .into_iter()
-        .find(|it| it.ends_with("468780e"))
-    else {
-        return crate::skip("the release 468780e is missing");
-    };
+fn takes_over_from_vrrp_resources() {
     let lab = lab_of(2, false);
-    let old = lab.dir().join("program/released");
-    crate::released::unpack_program(&release, &old);
-    crate::upgrade::becomes(&lab, "systole", &old);
     let pair = Pair::init(
         &lab,
         &conf(&lab, "virtual_routes {\n10.78.0.0/24 via 10.77.0.9\n}"),
-    )
-    .take_over();
+    );
+    for host in HOSTS {
+        pair.succeeds(host, "crm configure property stonith-enabled=false");
+        pair.succeeds(host, &format!("crm import --mixed --apply {host}=FILE"));
+    }
+    pair.await_master("host1");
     let has_route = |host| !shell(&lab, host, "ip route show 10.78.0.0/24").is_empty();
     pair.wait("the route", || has_route("host1"));
-    crate::upgrade::becomes(&lab, "systole", &lab.program());
     pair.expect_no_effect("the conversion", || {
         for host in ["host2", "host1"] {
-            pair.nodes.signal_daemon(host, Signal::USR2).unwrap();
-            lab.wait_for_exit(&pair.nodes.daemon(host).unwrap(), Duration::from_secs(30))
-                .unwrap();
-            pair.nodes.start_daemon(host).unwrap();
             pair.succeeds(host, "systole pair FILE");
         }
     });
-    assert!(has_route("host1"));
+    pair.wait("the route", || has_route("host1"));
     pair.await_status("host1", "peer host2 is backup");
     pair.expect("a check fails", "host2", GAP_MS, || {
         drop(shell(&lab, "host1", "touch /run/sick"))

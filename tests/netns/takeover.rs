@@ -11,8 +11,7 @@ use systole_lab::cluster::Cluster;
 use systole_lab::lab::Lab;
 
 use crate::cluster::lab_of;
-use crate::released::{released, unpack_program};
-use crate::upgrade::{await_our_level, becomes};
+use crate::upgrade::{becomes, lab_of_last_release};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -40,20 +39,8 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         a_reload_causes_no_resource_action,
     ),
     (
-        "takeover::an_upgrade_from_d1bc13c_causes_no_resource_action",
-        || upgrade_causes_no_resource_action("d1bc13c"),
-    ),
-    (
-        "takeover::an_upgrade_from_e8396a7_causes_no_resource_action",
-        || upgrade_causes_no_resource_action("e8396a7"),
-    ),
-    (
-        "takeover::an_upgrade_from_468780e_causes_no_resource_action",
-        || upgrade_causes_no_resource_action("468780e"),
-    ),
-    (
-        "takeover::shutdown_before_probes_with_a_released_coordinator",
-        shutdown_before_probes_with_a_released_coordinator,
+        "takeover::an_upgrade_causes_no_resource_action",
+        an_upgrade_causes_no_resource_action,
     ),
     (
         "takeover::an_isolated_shutdown_leaves_a_blocked_resource_to_the_guard",
@@ -304,65 +291,18 @@ fn a_reload_causes_no_resource_action() {
     assert_eq!(it.read("actions"), before);
 }
 
-/// Upgrades by the documented procedure: the cluster stays in maintenance mode for as long as the
-/// leader may run the older release.
-fn upgrade_causes_no_resource_action(commit: &str) {
-    let Some(release) = released().into_iter().find(|it| it.ends_with(commit)) else {
-        return crate::skip(&format!("the release {commit} is missing"));
+fn an_upgrade_causes_no_resource_action() {
+    let Some((lab, _)) = lab_of_last_release() else {
+        return;
     };
-    let lab = lab_of(3, false);
-    let old = lab.dir().join("program/released");
-    unpack_program(&release, &old);
-    becomes(&lab, "systole", &old);
-    becomes(&lab, "crm", &old);
     let it = Logged::start(&lab, &[NO_FENCING, DEPENDENT], &RUNNING);
+    it.cluster.await_level(30_000).unwrap();
     let before = it.read("actions");
-    it.cluster.load("property maintenance-mode=true\n").unwrap();
-    it.settle();
     becomes(&lab, "systole", &lab.program());
-    // The first release has no reload; its package upgrade kills the daemon.
-    it.restart_all(if commit == "d1bc13c" {
-        Signal::KILL
-    } else {
-        Signal::USR2
-    });
+    it.restart_all(Signal::USR2);
     becomes(&lab, "crm", &lab.program());
-    await_our_level(&it.cluster);
-    it.cluster
-        .load("property maintenance-mode=false\n")
-        .unwrap();
     it.settle();
     assert_eq!(it.read("actions"), before);
-}
-
-/// The released coordinator approves a shutdown without waiting for the probes in the same plan.
-fn shutdown_before_probes_with_a_released_coordinator() {
-    let Some(release) = released().into_iter().find(|it| it.ends_with("e8396a7")) else {
-        return crate::skip("the release e8396a7 is missing");
-    };
-    let lab = lab_of(3, false);
-    let old = lab.dir().join("program/released");
-    unpack_program(&release, &old);
-    becomes(&lab, "systole", &old);
-    becomes(&lab, "crm", &old);
-    let it = Logged::start(&lab, &[NO_FENCING, SLOW], &["start slow host2"]);
-    // The next plan waits for this stop, so it has both the probes and the shutdown.
-    let busy = format!(
-        "primitive busy ocf:systole:logged params log={} ticks=/dev/null\n\
-         location busy-at busy 100: host3\n",
-        it.file("actions").display()
-    );
-    it.cluster.load(&busy).unwrap();
-    it.settle();
-    (it.cluster.crm("host1", &["resource", "stop", "busy"])).unwrap();
-    becomes(&lab, "systole", &lab.program());
-    it.end_daemon("host2", Signal::USR2);
-    std::fs::write(it.file("actions.slow"), "").unwrap();
-    it.cluster.start_daemon("host2").unwrap();
-    it.cluster.await_all_online(60_000).unwrap();
-    sleep(Duration::from_secs(1));
-    it.end_daemon("host2", Signal::TERM);
-    expect_takeover_without_overlap(&it);
 }
 
 // rules/safety S1

@@ -1,42 +1,23 @@
-//! Rolling upgrade from each released version to this build, with one client probing continuously
+//! Rolling upgrade from the last release to this build, with one client probing continuously
 //! and another writing.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rustix::process::Signal;
-use systole_cluster::raft::Level;
 use systole_host::clock::boot_us;
 use systole_lab::cluster::Cluster;
 use systole_lab::lab::Lab;
 
 use crate::cluster::{Stage, lab_of, on_stage_with};
-use crate::released::{released, unpack_program};
+use crate::released::unpack_last_release;
 
-/// One scenario per release, because a process can build only one test network.
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
-    ("upgrade::rolling_upgrade_from_d1bc13c", || {
-        upgrade_from("d1bc13c", false)
+    ("upgrade::rolling_upgrade", || upgrade(false)),
+    ("upgrade::leader_is_lost_during_the_upgrade", || {
+        upgrade(true)
     }),
-    ("upgrade::rolling_upgrade_from_e8396a7", || {
-        upgrade_from("e8396a7", false)
-    }),
-    ("upgrade::rolling_upgrade_from_468780e", || {
-        upgrade_from("468780e", false)
-    }),
-    (
-        "upgrade::leader_is_lost_during_the_upgrade_from_d1bc13c",
-        || upgrade_from("d1bc13c", true),
-    ),
-    (
-        "upgrade::leader_is_lost_during_the_upgrade_from_e8396a7",
-        || upgrade_from("e8396a7", true),
-    ),
-    (
-        "upgrade::leader_is_lost_during_the_upgrade_from_468780e",
-        || upgrade_from("468780e", true),
-    ),
     (
         "upgrade::restore_a_released_backup",
         restore_a_released_backup,
@@ -50,22 +31,25 @@ pub(crate) fn becomes(lab: &Lab, name: &str, program: &Path) {
     std::os::unix::fs::symlink(program, link).unwrap();
 }
 
-fn upgrade_from(commit: &str, loses_leader: bool) {
-    let releases = released();
-    for release in &releases {
-        let name = release.file_name().unwrap().to_str().unwrap();
-        let covered = SCENARIOS.iter().any(|(it, _)| it.ends_with(name));
-        assert!(covered, "add a scenario for the release {name}");
-    }
-    let Some(release) = releases.iter().find(|it| it.ends_with(commit)) else {
-        return crate::skip(&format!("the release {commit} is missing"));
-    };
+/// Builds three hosts that run the last release, and returns its binary too.
+pub(crate) fn lab_of_last_release() -> Option<(Lab, PathBuf)> {
     let lab = lab_of(3, false);
     let old = lab.dir().join("program/released");
-    unpack_program(release, &old);
+    if !unpack_last_release(&old) {
+        crate::skip("the last release is missing");
+        return None;
+    }
     becomes(&lab, "systole", &old);
     becomes(&lab, "crm", &old);
+    Some((lab, old))
+}
+
+fn upgrade(loses_leader: bool) {
+    let Some((lab, old)) = lab_of_last_release() else {
+        return;
+    };
     let cluster = Cluster::bootstrap(&lab, None).unwrap();
+    cluster.await_level(60_000).unwrap();
     on_stage_with(&lab, &cluster, crate::cluster::VIP, |stage| {
         let (end, written) = (AtomicBool::new(false), AtomicUsize::new(0));
         std::thread::scope(|scope| {
@@ -85,9 +69,7 @@ fn upgrade_from(commit: &str, loses_leader: bool) {
 
 /// The backup has IP addresses, so it must not be restored outside a test network.
 fn restore_a_released_backup() {
-    let Some(release) = released().into_iter().find(|it| it.ends_with("468780e")) else {
-        return crate::skip("the release 468780e is missing");
-    };
+    let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/468780e");
     let lab = lab_of(3, false);
     let cluster = Cluster::bootstrap(&lab, None).unwrap();
     let file = lab.dir().join("program/cluster.backup");
@@ -141,19 +123,9 @@ fn replace_all(stage: &Stage<'_>, loses_leader: bool, written: &AtomicUsize) {
             .wait_for_exit(&daemon, Duration::from_secs(30))
             .unwrap();
         stage.cluster.start_daemon(host).unwrap();
-        while stage.cluster.await_all_online(5_000).is_err() {
-            // A leader running a released version may record a node as leaving after it has
-            // rejoined, and never correct that.
-            for id in 1..=3 {
-                let back = format!(r#"<node_state id="{id}" expected="member"/>"#);
-                let program = stage.lab.program().display().to_string();
-                let mend = [&program, "cibadmin", "-M", "-o", "status", "-X", &back];
-                stage.cluster.run(host, &mend).unwrap();
-            }
-        }
+        stage.cluster.await_all_online(60_000).unwrap();
     }
     becomes(stage.lab, "crm", &stage.lab.program());
-    await_our_level(stage.cluster);
     await_writes();
 }
 
@@ -170,21 +142,6 @@ fn lose_leader(stage: &Stage<'_>) {
     stage.lab.boot(&leader).unwrap();
     stage.cluster.start_daemon(&leader).unwrap();
     stage.cluster.await_all_online(60_000).unwrap();
-}
-
-/// Waits until the cluster level reaches that of this release.
-pub(crate) fn await_our_level(cluster: &Cluster<'_>) {
-    let risen = || {
-        let words = ["cluster", "status", "--json"];
-        let text = cluster.crm("host1", &words).unwrap_or_default();
-        let status: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-        status["more"]["level"]["now"] == Level::MAX_SUPPORTED.0
-    };
-    cluster
-        .wait("the cluster level upgrade", 30_000, risen)
-        .unwrap();
-    // Give the new kind of lease time to replace the old one.
-    std::thread::sleep(Duration::from_secs(3));
 }
 
 /// Writes one property after another through each host in turn, and counts the acknowledged writes.
@@ -225,9 +182,7 @@ fn check_undisturbed(stage: &Stage<'_>) {
     assert_eq!(stage.lab.switch_log(), [], "a host was fenced");
     for host in stage.lab.names() {
         let log = std::fs::read_to_string(stage.lab.log(&host, "daemon")).unwrap();
-        // The released versions log the first of these messages.
-        let lost = ["lease has run out", "lease has expired"];
-        assert!(!lost.iter().any(|it| log.contains(it)), "{host}\n{log}");
+        assert!(!log.contains("lease has expired"), "{host}\n{log}");
     }
     let record = stage.prober.record();
     let silence = record.longest_gap(record.answers[0].at_us, boot_us());

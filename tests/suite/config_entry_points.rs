@@ -7,7 +7,6 @@
 )]
 
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
 
 use crate::loopback::{Node, SYSTOLE};
 
@@ -49,12 +48,6 @@ impl Cluster {
         String::from_utf8(ended.stdout).expect("valid UTF-8")
     }
 
-    fn level(&self) -> u64 {
-        let status = self.ok("crm cluster status --json");
-        let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
-        status["more"]["level"]["now"].as_u64().expect("a number")
-    }
-
     fn empty(&self) {
         self.ok("crm --force configure erase");
         assert!(!self.ok("cibadmin -Q").contains(r#"id="watch""#));
@@ -64,12 +57,6 @@ impl Cluster {
 #[test]
 fn every_entry_point_upgrades_and_validates() {
     let cluster = Cluster(Node::start());
-    // From cluster level 2 on, all members accept the same documents.
-    let end = Instant::now() + Duration::from_secs(30);
-    while cluster.level() < 2 {
-        assert!(Instant::now() < end, "the cluster level was not upgraded");
-        std::thread::sleep(Duration::from_millis(200));
-    }
     let write = |name: &str, text: &str| {
         let file = cluster.0.dir.path().join(name);
         std::fs::create_dir_all(file.parent().expect("a folder")).expect("writable");

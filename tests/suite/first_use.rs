@@ -94,18 +94,6 @@ fn scripts_are_told_what_changed() {
         "{output}"
     );
     assert_eq!(node.ok(&apply), "unchanged\n");
-    // The history recognizes regrouped resources only once the cluster has raised its level.
-    let began = Instant::now();
-    loop {
-        let status = node.ok("crm cluster status --json");
-        let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
-        let level = &status["more"]["level"];
-        if level["now"].is_u64() && level["now"] == level["ours"] {
-            break;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{level}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
     node.ok("crm configure group g a b");
     let log = node.ok("crm cib log");
     assert!(log.contains("~a") && !log.contains("-a"), "{log}");
@@ -203,13 +191,6 @@ fn newly_joined_node_is_not_fenced() {
 #[test]
 fn joining_learner_causes_no_lease_loss() {
     let mut cluster = Cluster::start();
-    cluster.eventually("the voters grant the leases", |c| {
-        let raised = format!(
-            "the cluster's level is {}",
-            systole_cluster::raft::Level::MAX_SUPPORTED
-        );
-        c.file("log1").contains(&raised)
-    });
     let address = free_addresses(1).remove(0);
     let token = cluster.say(1, "token --role learner");
     let join = ["join", "--name", "n4", "--address", &address, token.trim()];

@@ -13,7 +13,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::loopback::{self, Node, SYSTOLE};
-use crate::released::{released, unpack_program};
+use crate::released::unpack_last_release;
 use crate::wait::until;
 
 /// Shuts the daemon down, and starts `count` guards of `program` in place of its own.
@@ -98,10 +98,9 @@ fn active_guard(node: &Node) -> Option<Pid> {
 /// after it.
 #[test]
 fn upgrade_replaces_each_waiting_guard_of_an_earlier_release() {
-    for release in released().into_iter().take(1) {
-        let mut node = Node::start();
-        let program = node.dir.path().join("released");
-        unpack_program(&release, &program);
+    let mut node = Node::start();
+    let program = node.dir.path().join("released");
+    if unpack_last_release(&program) {
         let mut guards = stop_and_leave_guards(&mut node, &program, 3);
         let mut waiting = guards.iter().map(Pid::from_child);
         let late = waiting.find(|it| active_guard(&node) != Some(*it));

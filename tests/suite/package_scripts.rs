@@ -83,11 +83,10 @@ fn invalid_settings_leave_the_daemons_running() {
 }
 
 #[test]
-fn the_generated_units_of_each_release_are_known() {
+fn the_generated_units_of_the_last_release_are_known() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let program = dir.path().join("systole");
-    for release in crate::released::released() {
-        crate::released::unpack_program(&release, &program);
+    if crate::released::unpack_last_release(&program) {
         for option in ["", "--remote"] {
             let script = format!(
                 "sum=$($0 unit {option} | sed \"s|$0|/usr/sbin/systole|g\" | sha256sum | cut -c -64)\n\
@@ -98,7 +97,7 @@ fn the_generated_units_of_each_release_are_known() {
             let status = shell.current_dir(env!("CARGO_MANIFEST_DIR")).status();
             assert!(
                 status.expect("the shell runs").success(),
-                "add the checksum of `systole unit {option}` of {release:?} to drop_old_unit"
+                "add the checksum of `systole unit {option}` to drop_old_unit"
             );
         }
     }

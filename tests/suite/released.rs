@@ -1,4 +1,4 @@
-//! Locates what the releases have stored, and their binaries.
+//! Locates what the releases have stored, and the binary of the last one.
 
 #![expect(
     clippy::disallowed_methods,
@@ -9,45 +9,41 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The directory name of the first release.
-const FIRST: &str = "d1bc13c";
+/// The binary of the only release from which nodes upgrade one at a time.
+const LAST_RELEASE: &str = "released/ea75f568/systole.xz";
 
-/// Returns the directory of each release in `tests/released`, with the first release last.
+/// Returns the directory of each release in `tests/released`.
+#[allow(dead_code, reason = "not every test program uses it")]
 pub(crate) fn stored() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     let entries = std::fs::read_dir(folder).expect("readable").flatten();
     let is_release = |path: &PathBuf| path.join("state").is_dir();
     let mut found: Vec<PathBuf> = entries.map(|it| it.path()).filter(is_release).collect();
-    found.sort_by_key(|path| (path.ends_with(FIRST), path.clone()));
-    assert!(found.len() >= 3, "{found:?}");
+    found.sort();
+    assert!(found.len() >= 4, "{found:?}");
     found
 }
 
-/// Returns the releases whose binary is available, and reports the others.
-pub(crate) fn released() -> Vec<PathBuf> {
-    let all = stored().into_iter();
-    all.filter(|it| packed_program(it).is_some()).collect()
+/// Unpacks a node's data directory.
+#[allow(dead_code, reason = "not every test program uses it")]
+pub(crate) fn unpack_state(archive: &Path, into: &Path) {
+    let mut tar = Command::new("tar");
+    tar.arg("--no-same-owner").arg("-xzf").arg(archive);
+    let unpacked = tar.arg("-C").arg(into).output().expect("tar is installed");
+    assert!(unpacked.status.success(), "{unpacked:?}");
 }
 
-/// Finds the binary that `.ci/released` has built, or else the original.
-fn packed_program(release: &Path) -> Option<PathBuf> {
-    let path = format!("released/{}/systole.xz", release.file_name()?.display());
-    let built = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("target")
-        .join(&path);
-    Some(built)
-        .filter(|it| it.is_file())
-        .or_else(|| crate::fixtures::shared(&path))
-}
-
-/// Unpacks a release's binary to `to`.
-pub(crate) fn unpack_program(release: &Path, to: &Path) {
-    let program = Command::new("xz")
-        .arg("-dc")
-        .arg(packed_program(release).expect("the binary exists"))
-        .output();
-    let program = program.expect("xz is installed").stdout;
-    std::fs::write(to, program).expect("written");
+/// Unpacks the binary that `.ci/released` has built, or else the original. If neither exists,
+/// reports that and returns false.
+pub(crate) fn unpack_last_release(to: &Path) -> bool {
+    let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("target");
+    let built = Some(target.join(LAST_RELEASE)).filter(|it| it.is_file());
+    let Some(packed) = built.or_else(|| crate::fixtures::shared(LAST_RELEASE)) else {
+        return false;
+    };
+    let program = Command::new("xz").arg("-dc").arg(packed).output();
+    std::fs::write(to, program.expect("xz is installed").stdout).expect("written");
     let mode = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(to, mode).expect("chmod succeeds");
+    true
 }

@@ -1,6 +1,5 @@
-//! Compatibility with released versions: this build opens their data directories, and replaces
-//! their nodes in a rolling upgrade. The released binaries and data directories are in
-//! `tests/released`.
+//! This build opens the data directories of all releases (`tests/released`), and shares a cluster
+//! with the last one. `tests/netns/stored.rs` starts whole clusters from those directories.
 
 #![expect(
     clippy::disallowed_methods,
@@ -19,22 +18,11 @@ use systole::xml::write::pretty;
 use systole_cluster::raft::{Level, Member, Raft, State, Transport, TransportError};
 use systole_cluster::rpc::{NodeConfig, Paths};
 
-use super::released::{released, unpack_program};
+use super::released::{unpack_last_release, unpack_state};
 use crate::loopback::{SYSTOLE, free_addresses, guards_of};
 
 /// The level of a fully upgraded cluster.
 const OURS: u64 = Level::MAX_SUPPORTED.0 as u64;
-
-fn unpack(archive: &Path, into: &Path) {
-    let unpacked = Command::new("tar")
-        .arg("-xzf")
-        .arg(archive)
-        .arg("-C")
-        .arg(into)
-        .output();
-    let unpacked = unpacked.expect("tar is installed");
-    assert!(unpacked.status.success(), "{unpacked:?}");
-}
 
 /// A transport that reaches no peer.
 struct Nobody;
@@ -87,7 +75,7 @@ fn released_data_directories_open_with_all_their_contents() {
         );
         for node in ["h1", "h2", "h3"] {
             let dir = tempfile::tempdir().expect("a temporary directory");
-            unpack(&release.join(format!("state/{node}.tar.gz")), dir.path());
+            unpack_state(&release.join(format!("state/{node}.tar.gz")), dir.path());
             // The second pass reads what this build has written.
             for time in ["first", "second"] {
                 let what = format!("{node} of {}, {time} time", release.display());
@@ -132,11 +120,12 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Starts all nodes with the released version.
-    fn of(release: &Path) -> Self {
+    /// Forms a cluster, with the last release on the nodes in `old_nodes`. Returns `None` if its
+    /// binary is missing.
+    fn with_last_release_on(old_nodes: &[usize]) -> Option<Self> {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let old = dir.path().join("systole-old");
-        unpack_program(release, &old);
+        unpack_last_release(&old).then_some(())?;
         let mut cluster = Self {
             dir,
             old: old.clone(),
@@ -146,17 +135,23 @@ impl Cluster {
         for n in 1..=3 {
             let (name, address) = (format!("n{n}"), &addresses[n - 1]);
             let at = ["--name", &name, "--address", address];
+            let program = match old_nodes.contains(&n) {
+                true => old.clone(),
+                false => SYSTOLE.into(),
+            };
             let token = match n {
                 1 => String::new(),
-                _ => cluster.ok(&old, 1, &["token"]),
+                _ => cluster.ok(&program, 1, &["token"]),
             };
             match n {
-                1 => cluster.ok(&old, n, &[&["init"][..], &at].concat()),
-                _ => cluster.ok(&old, n, &[&["join"][..], &at, &[token.trim()]].concat()),
+                1 => cluster.ok(&program, n, &[&["init"][..], &at].concat()),
+                _ => cluster.ok(&program, n, &[&["join"][..], &at, &[token.trim()]].concat()),
             };
-            cluster.start(&old, n);
+            cluster.start(&program, n);
+            // The last release creates a cluster at level 1.
+            cluster.until("the level is raised", |it| it.level(n) == OURS);
         }
-        cluster
+        Some(cluster)
     }
 
     fn home(&self, n: usize) -> PathBuf {
@@ -214,22 +209,11 @@ impl Cluster {
     fn stop(&mut self, n: usize) {
         let old = self.old.clone();
         self.until("all are online", |cluster| {
-            let online = (1..=3).all(|n| {
+            (1..=3).all(|n| {
                 let status = cluster.run(&old, n, &["crm", "status"]).stdout;
                 String::from_utf8_lossy(&status).contains("Online: [ n1 n2 n3 ]")
-            });
-            if !online {
-                // A leader running a released version may record a node as leaving after it has
-                // rejoined, and never correct that.
-                for id in 1..=3 {
-                    let back = format!(r#"<node_state id="{id}" expected="member"/>"#);
-                    cluster.run(&old, 1, &["cibadmin", "-M", "-o", "status", "-X", &back]);
-                }
-            }
-            online
+            })
         });
-        // Released versions drop a shutdown request that arrives while they are joining.
-        std::thread::sleep(Duration::from_secs(1));
         let mut daemon = self.daemons[n - 1].take().expect("the daemon is running");
         let pid = i32::try_from(daemon.id()).expect("the PID fits in i32");
         let pid = rustix::process::Pid::from_raw(pid).expect("not 0");
@@ -269,33 +253,14 @@ impl Cluster {
         }
     }
 
-    /// Waits until the released cluster has reached its highest level, and returns that level.
-    fn await_released_level(&self) -> u64 {
-        let level = |n: usize, key: &str| {
-            let status = self.ok(&self.old, n, &["crm", "cluster", "status", "--json"]);
-            let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
-            // The first release does not report a level.
-            status["more"]["level"][key].as_u64().unwrap_or(1)
-        };
-        let highest = level(1, "ours");
-        self.until("the released cluster has its highest level", |_| {
-            (1..=3).all(|n| level(n, "now") == highest)
-        });
-        highest
-    }
-
-    /// Returns the cluster level that a node of this build sees, and its explanation of what blocks
-    /// an upgrade.
-    fn level(&self, n: usize) -> (u64, String) {
+    fn level(&self, n: usize) -> u64 {
         let status = self.ok(
             Path::new(SYSTOLE),
             n,
             &["crm", "cluster", "status", "--json"],
         );
         let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
-        let level = &status["more"]["level"];
-        let waits = level["waits"].as_str().unwrap_or_default();
-        (level["now"].as_u64().expect("a number"), waits.to_owned())
+        status["more"]["level"]["now"].as_u64().expect("a number")
     }
 
     fn logs(&self) -> String {
@@ -352,88 +317,53 @@ fn write_on(program: &Path, homes: &[PathBuf], end: &AtomicBool) -> usize {
 }
 
 #[test]
-fn rolling_upgrade_loses_no_acknowledged_write() {
-    for release in released() {
-        let mut cluster = Cluster::of(&release);
-        let (old, new) = (cluster.old.clone(), PathBuf::from(SYSTOLE));
-        let homes: Vec<PathBuf> = (1..=3).map(|n| cluster.home(n)).collect();
-        let level = cluster.await_released_level();
-        let end = AtomicBool::new(false);
-        let written = std::thread::scope(|scope| {
-            let writer = scope.spawn(|| write_on(&old, &homes, &end));
-            let upgraded = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-                upgrade(&mut cluster, level, &old, &new);
-            }));
-            end.store(true, Ordering::SeqCst);
-            let written = writer.join().expect("no panic");
-            if let Err(panic) = upgraded {
-                std::panic::resume_unwind(panic);
+fn rolling_upgrade_and_downgrade_lose_no_acknowledged_write() {
+    let Some(mut cluster) = Cluster::with_last_release_on(&[1, 2, 3]) else {
+        return;
+    };
+    let (old, new) = (cluster.old.clone(), PathBuf::from(SYSTOLE));
+    let homes: Vec<PathBuf> = (1..=3).map(|n| cluster.home(n)).collect();
+    let end = AtomicBool::new(false);
+    let written = std::thread::scope(|scope| {
+        let writer = scope.spawn(|| write_on(&old, &homes, &end));
+        let replaced = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            for (n, program) in [
+                (3, &new),
+                (2, &new),
+                (1, &new),
+                (1, &old),
+                (2, &old),
+                (3, &old),
+            ] {
+                cluster.replace(n, program);
             }
-            written
-        });
-        println!("{written} writes were acknowledged");
-        assert!(written > 20, "only {written} writes were acknowledged");
-        for n in 1..=3 {
-            let shown = cluster.ok(&new, n, &["crm", "configure", "show"]);
-            let lost = (0..written).find(|i| !shown.contains(&format!("written-{i}=1")));
-            assert_eq!(lost, None, "an acknowledged write is missing on n{n}");
-        }
-        // Restart all nodes once more, so that they load the new on-disk format.
-        let before = cluster.ok(&new, 1, &["crm", "configure", "show"]);
-        for n in 1..=3 {
-            cluster.replace(n, &new);
-        }
-        assert_eq!(cluster.ok(&new, 2, &["crm", "configure", "show"]), before);
-        assert_eq!(cluster.level(3), (OURS, String::new()));
-
-        if level == OURS {
-            // The level is unchanged, so the release must read what this build has stored.
-            for n in 1..=3 {
-                cluster.replace(n, &old);
-            }
-            assert_eq!(cluster.ok(&old, 2, &["crm", "configure", "show"]), before);
-            continue;
-        }
-        // A downgrade is no longer possible. The old binary must refuse to start, and its error
-        // must advise an upgrade rather than only advise deleting the data.
-        cluster.stop(3);
-        let home = cluster.home(3).display().to_string();
-        let refused = cluster.run(&old, 3, &["daemon", "--dir", &home]);
-        let text = [refused.stdout, refused.stderr].concat();
-        let text = String::from_utf8_lossy(&text);
-        assert!(!refused.status.success(), "{text}");
-        let advice = ["UPGRADE THIS PROGRAM", "upgrade this node"];
-        assert!(advice.iter().any(|it| text.contains(it)), "{text}");
-        cluster.start(&new, 3);
+        }));
+        end.store(true, Ordering::SeqCst);
+        let written = writer.join().expect("no panic");
+        replaced.map_or_else(|panic| std::panic::resume_unwind(panic), |()| written)
+    });
+    assert!(written > 20, "only {written} writes were acknowledged");
+    for n in 1..=3 {
+        let shown = cluster.ok(&new, n, &["crm", "configure", "show"]);
+        let lost = (0..written).find(|i| !shown.contains(&format!("written-{i}=1")));
+        assert_eq!(lost, None, "an acknowledged write is missing on n{n}");
     }
 }
 
-/// Replaces the nodes of a cluster that runs at the release's highest `level`.
-fn upgrade(cluster: &mut Cluster, level: u64, old: &Path, new: &Path) {
-    let blocked_by = |nodes: &[&str]| {
-        if level == OURS {
-            return (level, String::new());
-        }
-        let nodes = nodes
-            .iter()
-            .map(|it| format!("{it} supports level {level}"));
-        let nodes = nodes.collect::<Vec<_>>().join(", ");
-        (level, format!("upgrade all members: {nodes}"))
-    };
-    cluster.replace(3, new);
-    cluster.until(
-        "n3 reports which nodes block the level upgrade",
-        |cluster| cluster.level(3) == blocked_by(&["n1", "n2"]),
-    );
-    // A downgrade is possible as long as the cluster level is unchanged.
-    cluster.replace(3, old);
-    cluster.replace(3, new);
-    cluster.replace(2, new);
-    cluster.until("only n1 blocks the level upgrade", |cluster| {
-        cluster.level(2) == blocked_by(&["n1"])
-    });
-    cluster.replace(1, new);
-    cluster.until("the cluster level is upgraded", |cluster| {
-        (1..=3).all(|n| cluster.level(n) == (OURS, String::new()))
-    });
+#[test]
+fn this_release_and_the_last_join_each_other() {
+    for old_nodes in [&[1][..], &[2, 3]] {
+        let Some(mut cluster) = Cluster::with_last_release_on(old_nodes) else {
+            return;
+        };
+        cluster.stop(1);
+        let new = Path::new(SYSTOLE);
+        cluster.ok(
+            new,
+            2,
+            &["crm", "configure", "property", "stonith-enabled=false"],
+        );
+        let shown = cluster.ok(new, 3, &["crm", "configure", "show"]);
+        assert!(shown.contains("stonith-enabled=false"), "{shown}");
+    }
 }

@@ -1,0 +1,257 @@
+//! Whole clusters start from what each release has stored. `tests/released/record` describes the
+//! data in `uneven` and `two-node`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::Value;
+use systole_cluster::raft::Level;
+use systole_lab::cluster::Cluster;
+use systole_lab::lab::Lab;
+
+use crate::cluster::lab_of;
+use crate::released::{unpack_last_release, unpack_state};
+use crate::upgrade::becomes;
+
+macro_rules! scenarios {
+    ($($release:literal),*) => {
+        &[
+            (
+                "stored::live_upgrade_is_refused_below_level_4",
+                live_upgrade_is_refused_below_level_4,
+            ),
+            $(
+                (concat!("stored::all_nodes_of_", $release), || all_nodes($release)),
+                (concat!("stored::without_the_owner_of_", $release), || without_the_owner($release)),
+                (concat!("stored::without_the_leader_of_", $release), || without_the_leader($release)),
+                (concat!("stored::both_of_two_nodes_of_", $release), || two_nodes($release, false)),
+                (concat!("stored::one_of_two_nodes_of_", $release), || two_nodes($release, true)),
+            )*
+        ]
+    };
+}
+
+pub(crate) const SCENARIOS: &[crate::Scenario] =
+    scenarios!("d1bc13c", "e8396a7", "468780e", "ea75f568");
+
+/// The releases without an ownership record.
+const BELOW_LEVEL_3: [&str; 2] = ["d1bc13c", "e8396a7"];
+
+/// A cluster whose hosts have stored data. The node `hN` is on `hostN`.
+struct Stored<'a> {
+    cluster: Cluster<'a>,
+    dir: PathBuf,
+}
+
+impl<'a> Stored<'a> {
+    fn unpack(lab: &'a Lab, release: &str, kind: &str) -> Self {
+        let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+        let dir = dir.join("tests/released").join(release).join(kind);
+        for (n, host) in (1..=3).zip(lab.names()) {
+            unpack_state(&dir.join(format!("h{n}.tar.gz")), &lab.disk(&host));
+        }
+        let cluster = Cluster::bootstrap_at(lab, None, |_| Vec::new()).unwrap();
+        Self { cluster, dir }
+    }
+
+    fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.dir.join(name)).unwrap()
+    }
+
+    fn start(&self, nodes: &[u8]) {
+        for n in nodes {
+            self.cluster.start_daemon(&format!("host{n}")).unwrap();
+        }
+    }
+
+    fn crm(&self, n: u8, line: &str) -> String {
+        let words: Vec<&str> = line.split(' ').collect();
+        (self.cluster.crm(&format!("host{n}"), &words)).unwrap_or_else(|e| e.to_string())
+    }
+
+    fn status(&self, n: u8) -> Value {
+        serde_json::from_str(&self.crm(n, "cluster status --json")).unwrap_or_default()
+    }
+
+    fn wait(&self, what: &str, is_met: impl Fn() -> bool) {
+        let waited = self.cluster.wait(what, 120_000, is_met);
+        waited.unwrap_or_else(|e| panic!("{e}\n{}", self.crm(2, "status")));
+    }
+
+    /// Waits until these nodes hold a lease at this release's level.
+    fn await_upgrade(&self, nodes: &[u8]) {
+        self.wait("the upgrade", || {
+            nodes.iter().all(|n| {
+                let status = self.status(*n);
+                let is_online = |it: &String| *it == format!("h{n}");
+                status["more"]["level"]["now"] == Level::MAX_SUPPORTED.0
+                    && status["quorate"] == true
+                    && (self.cluster.online(&format!("host{n}")).iter()).any(is_online)
+            })
+        });
+    }
+
+    /// Checks a node's configuration against the last acknowledged one. Returns whether it also has
+    /// the write that was never acknowledged.
+    fn check_configuration(&self, n: u8) -> bool {
+        let words = |text: &str| -> Vec<String> {
+            let words = text.split_whitespace().filter(|it| *it != "\\");
+            words.map(str::to_owned).collect()
+        };
+        let mut expected = words(&self.read("configure.crm"));
+        for limit in expected
+            .iter_mut()
+            .filter(|it| it.starts_with("level-limit="))
+        {
+            *limit = format!("level-limit={}", Level::MAX_SUPPORTED);
+        }
+        let mut shown = words(&self.crm(n, "configure show"));
+        let unacknowledged = shown.extract_if(.., |it| it == "unacknowledged=1").count();
+        assert_eq!(shown, expected, "h{n}");
+        unacknowledged > 0
+    }
+
+    fn runs_db(&self, n: u8) -> bool {
+        let status = self.crm(n, "status");
+        let mut lines = status.lines().filter(|it| it.contains("* db\t"));
+        lines.any(|it| it.ends_with("Started h1") || it.ends_with("Started h2"))
+    }
+}
+
+fn all_nodes(release: &str) {
+    let lab = lab_of(3, false);
+    let it = Stored::unpack(&lab, release, "state");
+    it.start(&[1, 2, 3]);
+    it.await_upgrade(&[1, 2, 3]);
+    let has_secret = it.read("configure.crm").contains("lrm://");
+    assert_eq!(has_secret, release != "d1bc13c");
+    for n in 1..=3 {
+        it.check_configuration(n);
+        let log = it.crm(n, "cib log");
+        assert_eq!(
+            log.lines().count(),
+            it.read("log.txt").lines().count(),
+            "{log}"
+        );
+        if has_secret {
+            assert_eq!(
+                it.crm(n, "resource secret pinged show fake").trim(),
+                "example"
+            );
+        }
+    }
+    let vip = crate::cluster::VIP;
+    it.wait("the service", || {
+        it.crm(1, "status").contains("Promoted: [") && lab.holders(vip).len() == 1
+    });
+    assert_eq!(lab.overlap_us(vip), 0);
+}
+
+/// The node that ran the resource is missing, and there is no fencing.
+fn without_the_owner(release: &str) {
+    let lab = lab_of(4, false);
+    let it = Stored::unpack(&lab, release, "uneven");
+    it.start(&[1, 2]);
+    it.await_upgrade(&[1, 2]);
+    assert!(it.check_configuration(1), "the longest log counts");
+    assert!(it.check_configuration(2));
+    if BELOW_LEVEL_3.contains(&release) {
+        it.wait("the end of h3's lease", || {
+            (1..=2).any(|n| it.status(n)["more"].to_string().contains("\"Expired\""))
+        });
+        std::thread::sleep(Duration::from_secs(5));
+        assert!(!it.runs_db(1), "nothing proves that h3 has stopped it");
+        it.crm(1, "--force node clearstate h3");
+    }
+    it.wait("the recovery", || it.runs_db(1));
+
+    let (token, address) = (it.read("token"), format!("{}:5405", lab.ip("host4")));
+    let join = ["join", "--name", "h4", "--address", &address, token.trim()];
+    it.cluster.systole("host4", &join).unwrap();
+    it.start(&[4]);
+    it.await_upgrade(&[4]);
+    // The last release must apply the entry that has raised the level.
+    let last = lab.dir().join("program/released");
+    if unpack_last_release(&last) {
+        becomes(&lab, "systole", &last);
+    }
+    it.start(&[3]);
+    it.await_upgrade(&[3]);
+    assert_eq!(it.crm(3, "configure show"), it.crm(1, "configure show"));
+}
+
+/// The node with the longest log returns only after the others have continued.
+fn without_the_leader(release: &str) {
+    let lab = lab_of(3, false);
+    let it = Stored::unpack(&lab, release, "uneven");
+    it.start(&[2, 3]);
+    it.await_upgrade(&[2, 3]);
+    it.start(&[1]);
+    it.await_upgrade(&[1]);
+    for n in 1..=3 {
+        assert!(!it.check_configuration(n), "h1's last entry is replaced");
+    }
+}
+
+fn two_nodes(release: &str, starts_alone: bool) {
+    let lab = lab_of(2, false);
+    let it = Stored::unpack(&lab, release, "two-node");
+    it.start(&[1]);
+    if starts_alone {
+        it.wait("h1 to wait for its peer", || {
+            it.status(1)["more"]["two_node"]["now"].is_object()
+        });
+        let confirm = ["--force", "cluster", "confirm-off", "h2"];
+        it.cluster.crm("host1", &confirm).unwrap();
+        it.await_upgrade(&[1]);
+        it.wait("the recovery", || {
+            it.crm(1, "status").contains("Started h1")
+        });
+    }
+    it.start(&[2]);
+    it.await_upgrade(&[1, 2]);
+    for n in 1..=2 {
+        it.check_configuration(n);
+        assert_eq!(it.status(n)["more"]["two_node"]["on"], true);
+    }
+    it.wait("the resource", || it.runs_db(1));
+}
+
+/// The last release runs at level 3 for as long as the stored `level-limit` says so.
+fn live_upgrade_is_refused_below_level_4() {
+    let lab = lab_of(3, false);
+    let last = lab.dir().join("program/released");
+    if !unpack_last_release(&last) {
+        return crate::skip("the last release is missing");
+    }
+    becomes(&lab, "systole", &last);
+    let it = Stored::unpack(&lab, "468780e", "uneven");
+    it.start(&[1, 2, 3]);
+    it.wait("quorum", || it.status(1)["quorate"] == true);
+    let steps = lab.dir().join("program/steps");
+    std::fs::write(&steps, include_str!("../../src/packages/steps")).unwrap();
+    let checks = [
+        format!("{} check-settings", lab.program().display()),
+        format!(
+            ". {}; program={}; refuse_live_upgrade",
+            steps.display(),
+            last.display()
+        ),
+    ];
+    let run = |check: &String| it.cluster.run("host1", &["sh", "-ec", check]).unwrap();
+    for refusal in checks.iter().map(run) {
+        assert_ne!(refusal.code, 0);
+        let text = refusal.err;
+        assert!(
+            text.contains("level 3") && text.contains("ea75f568"),
+            "{text}"
+        );
+    }
+    it.wait("the end of the limit", || {
+        it.crm(1, "configure property level-limit=4");
+        it.status(1)["more"]["level"]["now"] == 4
+    });
+    for accepted in checks.iter().map(run) {
+        assert_eq!(accepted.code, 0, "{}", accepted.err);
+    }
+}
