@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::clock::wall_s;
+use crate::fencer::FencingOrder;
 use crate::fencer::driver::LogWriter;
 use crate::fencer::log::LogWrite;
 use crate::lifecycle::{FencingRequest, Transition};
@@ -11,9 +12,9 @@ use crate::raft::{self, ClientWrite, Raft};
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Whether the log orders fencing. In two-node mode, nothing commits before the peer is fenced.
-pub(crate) fn is_used(raft: &Raft) -> bool {
-    raft.two_node().is_none()
+/// Returns how the cluster orders a fencing that begins now.
+pub(crate) fn order(raft: &Raft) -> FencingOrder {
+    FencingOrder::of_cluster(raft.two_node().is_some())
 }
 
 /// Retries a write until the log has decided, and returns whether it was accepted. `incarnation` is
@@ -69,8 +70,8 @@ pub(crate) struct Writer(pub(crate) Raft, pub(crate) presence::Handle);
 
 #[async_trait::async_trait]
 impl LogWriter for Writer {
-    fn is_used(&self) -> bool {
-        is_used(&self.0)
+    fn order(&self) -> FencingOrder {
+        order(&self.0)
     }
 
     async fn write(&self, entry: &LogWrite) -> bool {

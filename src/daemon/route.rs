@@ -143,8 +143,6 @@ impl Router {
         let mut leadership = self.raft.leadership();
         let mut tick = tokio::time::interval(TICK_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let log = crate::fencing_log::Writer(self.raft.clone(), self.presence.clone());
-        fencer::driver::connect_log(&self.fencer, Arc::new(log));
         self.inherit_resources();
         self.node.use_lifecycle();
         coordinator::announce_lifecycle(&self.coordinator);

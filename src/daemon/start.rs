@@ -185,8 +185,11 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         Arc::clone(&highest_term),
         runtime::agent_registry_path(&paths),
     );
-    let (fencer, fencer_out) =
-        fencer::driver::start_with_term(fencer_config(&paths, &config), Arc::clone(&highest_term));
+    let (fencer, fencer_out) = fencer::driver::start(
+        fencer_config(&paths, &config),
+        Arc::clone(&highest_term),
+        Arc::new(super::fencing_log::Writer(raft.clone(), presence.clone())),
+    );
     let (attributes, attributes_out) = crate::attributes::driver::start(me, name.clone());
     let reader = attributes.clone();
     executor.set_attribute_reader(move |name| reader.clone().local_value(name));

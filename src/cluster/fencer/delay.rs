@@ -36,7 +36,7 @@ pub(super) fn max_delay_ms(
     device_delay + priority_delay_ms(requested)
 }
 
-fn priority_delay_ms(requested: PriorityDelay) -> u64 {
+pub(super) fn priority_delay_ms(requested: PriorityDelay) -> u64 {
     match requested {
         PriorityDelay::Add(ms) => ms,
         PriorityDelay::None | PriorityDelay::Disabled => 0,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use crate::terms::{NodeName, Term};
 
 use super::agent::{self, FenceAgentEnv};
 use super::log::LogWrite;
-use super::machine::{Machine, log_of};
+use super::machine::Machine;
+use super::order::FencingOrder;
 use super::step::Now;
 use super::types::{
     Action, AgentRun, Effect, Event, Failure, FencerToolRequest, Message, OpId, Outcome, Record,
@@ -61,29 +62,15 @@ pub struct Handle {
     events: mpsc::Sender<Event>,
     tools: Arc<PendingReplies>,
     history: watch::Receiver<Arc<Vec<Record>>>,
-    log: Arc<OnceLock<Arc<dyn LogWriter>>>,
 }
 
 /// The fencer's access to the Raft log.
-#[doc(hidden)]
 #[async_trait::async_trait]
 pub trait LogWriter: Send + Sync {
-    /// Whether the log orders the coordinator's fencing now.
-    fn is_used(&self) -> bool;
+    /// Returns how the cluster orders a fencing that begins now.
+    fn order(&self) -> FencingOrder;
     /// Retries a write until the log has decided, and returns whether it was accepted.
     async fn write(&self, write: &LogWrite) -> bool;
-}
-
-impl std::fmt::Debug for dyn LogWriter {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("LogWriter")
-    }
-}
-
-/// Gives a fencer its access to the log. Only the first call has an effect.
-#[doc(hidden)]
-pub fn connect_log(fencer: &Handle, log: Arc<dyn LogWriter>) {
-    fencer.log.get_or_init(|| log);
 }
 
 impl Handle {
@@ -151,17 +138,17 @@ const EVENT_QUEUE_CAPACITY: usize = 1024;
 ///
 /// `newest_term` is the newest Raft term that this node knows. The node raises this value before
 /// responding to a vote request for that term.
-pub fn start_with_term(
+pub fn start(
     config: Config,
     newest_term: Arc<AtomicU64>,
+    log: Arc<dyn LogWriter>,
 ) -> (Handle, mpsc::UnboundedReceiver<FencerOutput>) {
     let (events, inbox) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let (out, outbox) = mpsc::unbounded_channel();
     let (history_sender, history) = watch::channel(Arc::default());
     let tools = Arc::new(PendingReplies::default());
-    let log = Arc::default();
     let driver = FencerDriver {
-        log: Arc::clone(&log),
+        log,
         writes: JoinSet::new(),
         node: config.node.clone(),
         began: BTreeMap::new(),
@@ -180,19 +167,13 @@ pub fn start_with_term(
         events,
         tools,
         history,
-        log,
     };
     (handle, outbox)
 }
 
-/// Starts a fencer that learns of terms only from [`Event::TermSeen`] and from requests.
-pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<FencerOutput>) {
-    start_with_term(config, Arc::default())
-}
-
 struct FencerDriver {
-    log: Arc<OnceLock<Arc<dyn LogWriter>>>,
-    writes: JoinSet<(bool, LogWrite)>,
+    log: Arc<dyn LogWriter>,
+    writes: JoinSet<Event>,
     node: NodeName,
     /// Start times of the open operations that this node owns.
     began: BTreeMap<OpId, Mono>,
@@ -219,10 +200,7 @@ impl FencerDriver {
                     Some(event) => Some(event),
                     None => return,
                 },
-                Some(Ok((is_accepted, write))) = self.writes.join_next() => {
-                    log_of(&mut self.machine).on_written(Mono::now(), &write, is_accepted);
-                    Some(Event::Tick)
-                }
+                Some(Ok(written)) = self.writes.join_next() => Some(written),
                 () = sleep(wake) => Some(Event::Tick),
             };
             if let Some(event) = event {
@@ -243,18 +221,12 @@ impl FencerDriver {
             mono: Mono::now(),
             wall_ms: clock::wall_ms(),
             random: rand::random(),
+            order: self.log.order(),
         };
-        log_of(&mut self.machine).is_used = self.log.get().is_some_and(|it| it.is_used());
         let newest_term = Term(self.newest_term.load(Ordering::SeqCst));
         self.machine
             .step(now, Event::TermSeen(newest_term), &mut effects);
         self.machine.step(now, event, &mut effects);
-        for write in log_of(&mut self.machine).take_writes() {
-            if let Some(log) = self.log.get().cloned() {
-                self.writes
-                    .spawn(async move { (log.write(&write).await, write) });
-            }
-        }
 
         let mut changed = false;
         for effect in effects {
@@ -294,6 +266,7 @@ impl FencerDriver {
     fn perform_effect(&mut self, effect: Effect) {
         let out = match effect {
             Effect::Run(run, call) => return self.start_agent(run, call),
+            Effect::Write(write) => return self.start_write(write),
             Effect::Kill(run) => return self.kill_agent(run),
             Effect::PoweredOff(node) => FencerOutput::PoweredOff(node),
             Effect::ReadFeatures(agent) => return self.read_features(agent),
@@ -307,6 +280,14 @@ impl FencerDriver {
         };
         // A closed channel means that the daemon is going down.
         let _ = self.out.send(out);
+    }
+
+    fn start_write(&mut self, write: LogWrite) {
+        let log = Arc::clone(&self.log);
+        self.writes.spawn(async move {
+            let is_accepted = log.write(&write).await;
+            Event::Written(write, is_accepted)
+        });
     }
 
     fn start_agent(&mut self, run: RunId, call: AgentRun) {

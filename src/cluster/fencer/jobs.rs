@@ -24,6 +24,7 @@ use self::confirmation::{Confirmation, RecentRequests};
 use super::delay;
 use super::device::{HostCheck, parse_host_list};
 use super::operation::WATCHDOG_AGENT;
+use super::order::FencingOrder;
 use super::sbd_check;
 use super::step::{Now, StepOutput};
 use super::types::{
@@ -111,7 +112,7 @@ struct Job {
     run: Option<RunId>,
     /// The node that the running agent is fencing.
     fenced_target: Option<Target>,
-    /// Set for a fencing job of another node's operation.
+    /// Set for a local job of another node's operation.
     confirmation: Option<Confirmation>,
     arming: Option<arming::Arming>,
 }
@@ -123,6 +124,8 @@ enum JobKind {
         op: OpId,
         request_id: PeerRequestId,
         term: Option<Term>,
+        /// Whether each run is armed in the log, or confirmed by the operation's owner.
+        order: FencingOrder,
     },
     Call {
         call: u64,
@@ -310,7 +313,9 @@ impl Jobs {
             );
         }
         let action_name = action.as_str();
-        let confirmation = (from != *out.me).then(|| self.recent.confirmation(&from, &run.target));
+        let order = now.order.for_agents(run.term);
+        let needs_confirmation = order == FencingOrder::Local && from != *out.me;
+        let confirmation = needs_confirmation.then(|| self.recent.confirmation(&from, &run.target));
         self.jobs.push(Job {
             device: run.device,
             action: action_name.to_owned(),
@@ -323,6 +328,7 @@ impl Jobs {
                 op: run.op,
                 request_id: run.ask,
                 term: run.term,
+                order,
             },
             not_before: now.mono.plus(delay),
             backoff: None,
@@ -712,7 +718,7 @@ impl Jobs {
                 self.jobs[at].arming = None;
                 continue;
             }
-            if !self.ensure_permitted(at, now.mono, out) {
+            if !self.ensure_permitted(at, now, out) {
                 continue;
             }
             let job = &self.jobs[at];
@@ -832,6 +838,13 @@ impl Jobs {
 }
 
 impl Job {
+    fn order(&self) -> FencingOrder {
+        match self.kind {
+            JobKind::Fence { order, .. } => order,
+            _ => FencingOrder::Local,
+        }
+    }
+
     fn ready_at(&self) -> Mono {
         self.backoff.map_or(self.not_before, |(end, _)| end)
     }

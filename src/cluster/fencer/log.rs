@@ -54,9 +54,7 @@ pub(super) enum EntryState {
 
 /// A fencer's entries and outstanding writes.
 #[derive(Debug, Default)]
-pub struct FencingLog {
-    /// Whether the log orders the coordinator's fencing in this cluster.
-    pub is_used: bool,
+pub(super) struct FencingLog {
     /// Each entry, and when it was proposed.
     entries: BTreeMap<LogEntry, (EntryState, Mono)>,
     writes: Vec<LogWrite>,
@@ -64,12 +62,12 @@ pub struct FencingLog {
 
 impl FencingLog {
     /// Returns the writes that the latest steps have caused.
-    pub fn take_writes(&mut self) -> Vec<LogWrite> {
+    pub(super) fn take_writes(&mut self) -> Vec<LogWrite> {
         std::mem::take(&mut self.writes)
     }
 
-    /// Takes the outcome of a write. The fencer acts on it in its next step.
-    pub fn on_written(&mut self, now: Mono, write: &LogWrite, is_accepted: bool) {
+    /// Takes the outcome of a write.
+    pub(super) fn on_written(&mut self, now: Mono, write: &LogWrite, is_accepted: bool) {
         if let LogWrite::Open(entry) = write
             && let Some((state, since)) = self.entries.get_mut(entry)
         {

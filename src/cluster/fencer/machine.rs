@@ -2,7 +2,7 @@
 //! other nodes' operations. It sends the same messages to itself as to its peers, so local and
 //! remote requests share one code path.
 
-mod legacy;
+mod suspension;
 mod two_node;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -13,8 +13,7 @@ use crate::terms::{NodeName, RscId, Term};
 
 use super::history::History;
 use super::jobs::Jobs;
-use super::log::FencingLog;
-use super::operation::{MANUAL_CONFIRMATION_DELEGATE, Operation, WATCHDOG_DEVICE};
+use super::operation::{MANUAL_CONFIRMATION_DELEGATE, Operation, TargetConfig, WATCHDOG_DEVICE};
 use super::step::{Now, StepOutput};
 use super::tool_requests::ToolRequests;
 use super::topology::{self, NodeAttributes};
@@ -91,6 +90,7 @@ impl Machine {
         };
         let (revision, term) = (self.history.revision(), self.newest);
         self.handle_suspension(now, &mut out);
+        self.withdraw_after_mode_change(now, &mut out);
         self.handle_event(now, event, &mut out);
         // A cancellation of a local job must arrive before the job can start.
         while let Some(message) = out.local_messages.pop_front() {
@@ -102,9 +102,9 @@ impl Machine {
             }
             for operation in &mut self.operations {
                 let target = &operation.request.target;
-                operation.target_renews = self.renewing.iter().any(|it| same_node(it, target));
+                let is_renewing = self.renewing.iter().any(|it| same_node(it, target));
                 operation.follow_log(now.mono, &mut self.jobs.log);
-                operation.advance(now, self.resumes_at, &mut out);
+                operation.advance(now, self.resumes_at, is_renewing, &mut out);
             }
             let open = self.operations.len();
             self.finish_operations(now, &mut out);
@@ -118,6 +118,8 @@ impl Machine {
         self.jobs.close_log_entries(&Vec::from_iter(
             self.operations.iter().filter_map(Operation::log_entry),
         ));
+        let writes = self.jobs.log.take_writes();
+        out.effects.extend(writes.into_iter().map(Effect::Write));
         self.reply_with_history(now, &mut out);
         if self.history.revision() != revision {
             out.push_effect(Effect::Changed);
@@ -131,7 +133,7 @@ impl Machine {
         assert!(self.newest >= earlier_term, "terms never decrease");
         for (index, op) in self.operations.iter().enumerate() {
             let request = &op.request;
-            assert!(op.end.is_none(), "a finished operation has been reported");
+            op.assert_invariants();
             assert!(
                 request.term.is_none_or(|term| term >= self.newest),
                 "no operation of a deposed coordinator stays open"
@@ -220,6 +222,9 @@ impl Machine {
                 self.jobs.on_agent_exit(now, run, result, &output, out);
             }
             Event::Features(agent, features) => self.jobs.on_features_read(now, agent, features),
+            Event::Written(write, is_accepted) => {
+                self.jobs.log.on_written(now.mono, &write, is_accepted);
+            }
             Event::Tick => {}
         }
     }
@@ -233,10 +238,7 @@ impl Machine {
     }
 
     fn refuse(&mut self, request: Request, failure: Failure, out: &mut StepOutput) {
-        let outcome = Outcome {
-            delegate: None,
-            result: Err(failure),
-        };
+        let outcome = Outcome::failure(failure);
         out.push_effect(Effect::Done(request, self.allocate_op_id(), outcome));
     }
 
@@ -277,7 +279,7 @@ impl Machine {
             let is_covered = is_by_operator(&op.request)
                 && request.client == TWO_NODE_CLIENT
                 && op.request.action.kills();
-            op.end.is_none()
+            op.is_open()
                 && op.request.target == request.target
                 && (op.request.action == request.action || is_covered)
         };
@@ -301,21 +303,37 @@ impl Machine {
             "fencing operation started for node {}",
             request.target
         );
-        let levels = self.levels_for(&request.target);
-        let same = |(name, _): &(&NodeName, &u64)| same_node(name, &request.target);
-        let watchdog_ms = self.watchdogs.iter().find(same).map_or(0, |(_, ms)| *ms);
-        let peers = &self.peers;
-        let mut operation = Operation::begin(now, id, request, peers, levels, watchdog_ms, out);
-        operation.target_incarnation = target_incarnation;
-        let Request { target, action, .. } = &operation.request;
-        if action.kills() {
-            self.jobs.cancel_power_on(target, out);
+        if request.action.kills() {
+            self.jobs.cancel_power_on(&request.target, out);
         }
-        if *action == Action::Reboot && !same_node(target, &self.me) {
-            operation.split_devices = self.jobs.split_reboot_devices(target);
-        }
+        let target = self.target_config(&request);
+        let operation = Operation::begin(now, id, request, &self.peers, target, out);
         self.publish(operation.record(now), out);
         self.operations.push(operation);
+    }
+
+    fn target_config(&self, request: &Request) -> TargetConfig {
+        let target = &request.target;
+        let watchdog = self.watchdogs.iter().find(|it| same_node(it.0, target));
+        TargetConfig {
+            incarnation: self.jobs.sbd_slot(target).0,
+            levels: self.levels_for(target),
+            watchdog_ms: watchdog.map_or(0, |(_, ms)| *ms),
+            split_devices: match request.action == Action::Reboot && !same_node(target, &self.me) {
+                true => self.jobs.split_reboot_devices(target),
+                false => BTreeSet::new(),
+            },
+        }
+    }
+
+    /// An operation keeps its order. Once two-node mode is switched on or off, the other fencers
+    /// expect the other one, so the coordinator must request the fencing again.
+    fn withdraw_after_mode_change(&mut self, now: Now, out: &mut StepOutput) {
+        for op in &mut self.operations {
+            if op.is_only_for(&[COORDINATOR_CLIENT]) && op.order() != now.order {
+                op.withdraw(now, out);
+            }
+        }
     }
 
     fn levels_for(&self, target: &NodeName) -> Vec<Vec<RscId>> {
@@ -364,7 +382,7 @@ impl Machine {
     fn confirm(&mut self, now: Now, target: NodeName, client: String, out: &mut StepOutput) {
         let mut confirmed_any = false;
         for op in &mut self.operations {
-            if op.request.target == target && op.request.action.kills() && op.end.is_none() {
+            if op.request.target == target && op.request.action.kills() && op.is_open() {
                 op.on_manual_confirmation();
                 confirmed_any = true;
             }
@@ -384,8 +402,8 @@ impl Machine {
             tolerance_ms: 0,
         };
         let id = self.allocate_op_id();
-        let no_peers = BTreeSet::new();
-        let mut operation = Operation::begin(now, id, request, &no_peers, Vec::new(), 0, out);
+        let (no_peers, target) = (BTreeSet::new(), TargetConfig::default());
+        let mut operation = Operation::begin(now, id, request, &no_peers, target, out);
         operation.on_manual_confirmation();
         self.operations.push(operation);
     }
@@ -425,7 +443,7 @@ impl Machine {
         self.newest = term;
         self.jobs.on_term_seen(term, out);
         for op in &mut self.operations {
-            if op.request.term.is_some_and(|old| old < term) && op.end.is_none() {
+            if op.request.term.is_some_and(|old| old < term) && op.is_open() {
                 op.fail_for_stale_term(term);
             }
         }
@@ -479,7 +497,7 @@ impl Machine {
                 }
                 self.operations
                     .iter_mut()
-                    .any(|op| op.on_response(now, &from, request_id, &response));
+                    .any(|op| op.on_response(&from, request_id, &response));
             }
             Message::Notice(notice) => {
                 if notice.record.state == State::Executing {
@@ -549,8 +567,8 @@ impl Machine {
             .filter(|_| is_manual_confirmation)
         {
             let same = op.request.target == record.target && op.request.action.kills();
-            let is_later = record.completed_ms.is_some_and(|at| at >= op.begun_ms);
-            if same && is_later && op.end.is_none() {
+            let is_later = record.completed_ms.is_some_and(|at| at >= op.begun.wall_ms);
+            if same && is_later && op.is_open() {
                 op.on_manual_confirmation();
             }
         }
@@ -573,14 +591,14 @@ impl Machine {
     fn finish_operations(&mut self, now: Now, out: &mut StepOutput) {
         let (ended, open): (Vec<Operation>, Vec<Operation>) = std::mem::take(&mut self.operations)
             .into_iter()
-            .partition(|op| op.end.is_some());
+            .partition(|op| !op.is_open());
         self.operations = open;
         for op in ended {
             let record = op.record(now);
             self.publish(record.clone(), out);
             self.follow_up_reboot(&op);
             self.note_last_fencing(now.mono, &op, &record);
-            let outcome = op.end.expect("only finished operations get here");
+            let outcome = op.outcome().expect("only finished operations get here");
             let (node, operation) = (&op.request.target, &op.id);
             match &outcome.result {
                 Ok(()) => tracing::info!(
@@ -605,12 +623,9 @@ impl Machine {
             if !record.is_withdrawn() {
                 out.push_effect(Effect::Ended(record));
             }
-            for request in std::iter::once(op.request).chain(op.waiters) {
-                out.push_effect(Effect::Done(request, op.id.clone(), outcome.clone()));
-            }
-            for request in op.late_requests {
-                let outcome = outcome_for_late_request(&request, &outcome);
-                out.push_effect(Effect::Done(request, op.id.clone(), outcome));
+            let id = op.id.clone();
+            for (request, outcome) in op.into_results() {
+                out.push_effect(Effect::Done(request, id.clone(), outcome));
             }
         }
     }
@@ -619,16 +634,16 @@ impl Machine {
     /// form: the agent may have waited for the power to return, or `off` may have too little time.
     fn follow_up_reboot(&mut self, op: &Operation) {
         let target = &op.request.target;
-        let Some(Outcome { result, .. }) = op.end.as_ref().filter(|_| op.request.action.kills())
+        let Some(Outcome { result, .. }) = op.outcome().filter(|_| op.request.action.kills())
         else {
             return;
         };
         match result {
             Ok(()) => {
                 self.jobs.seems_off.remove(target);
-                self.jobs.queue_power_on(target, &op.switched_off);
+                self.jobs.queue_power_on(target, &op.plan.switched_off);
             }
-            Err(Failure::TimedOut(_)) if !op.split_devices.is_empty() => {
+            Err(Failure::TimedOut(_)) if !op.plan.split_devices.is_empty() => {
                 self.jobs.seems_off.remove(target);
             }
             Err(Failure::TimedOut(_)) if op.is_only_for(&UNRESPONSIVE_NODE_CLIENT) => {
@@ -655,27 +670,6 @@ impl Machine {
                 }),
             );
         }
-    }
-}
-
-/// Returns the part of a fencer that its driver connects to Raft.
-pub fn log_of(machine: &mut Machine) -> &mut FencingLog {
-    &mut machine.jobs.log
-}
-
-/// Returns the result for a request that names a later incarnation of the target than the operation
-/// did. Only a manual confirmation is as recent as the result itself.
-fn outcome_for_late_request(request: &Request, outcome: &Outcome) -> Outcome {
-    if outcome.result.is_err() || outcome.delegate.as_deref() == Some(MANUAL_CONFIRMATION_DELEGATE)
-    {
-        return outcome.clone();
-    }
-    Outcome {
-        delegate: None,
-        result: Err(Failure::Failed(format!(
-            "{} rejoined while an earlier operation was fencing it, and must be fenced again",
-            request.target
-        ))),
     }
 }
 

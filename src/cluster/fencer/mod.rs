@@ -11,10 +11,10 @@
 mod types;
 
 mod jobs;
-#[doc(hidden)]
 pub mod log;
 mod machine;
 mod operation;
+mod order;
 mod step;
 
 mod tool_requests;
@@ -32,9 +32,8 @@ pub use systole_protocol::fencer::{NAME, SBD_AGENT, agent};
 use systole_protocol::fencer::{device, sbd_check, topology};
 
 pub use machine::Machine;
-#[doc(hidden)]
-pub use machine::log_of;
 pub use operation::{MANUAL_CONFIRMATION_DELEGATE, WATCHDOG_AGENT};
+pub use order::FencingOrder;
 pub(crate) use race::RaceDelay;
 pub use step::Now;
 pub use types::{

@@ -5,9 +5,10 @@ use std::collections::VecDeque;
 use crate::clock::Mono;
 use crate::terms::NodeName;
 
+use super::order::FencingOrder;
 use super::types::{Effect, Message, PeerRequestId};
 
-/// Time and randomness, supplied by the driver.
+/// Time, randomness and the cluster's mode, supplied by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
     /// Monotonic time, for timeouts and delays.
@@ -16,6 +17,8 @@ pub struct Now {
     pub wall_ms: i64,
     /// A fresh random number for each step.
     pub random: u64,
+    /// How the cluster orders a fencing that begins now.
+    pub order: FencingOrder,
 }
 
 /// The outputs of a step. Messages to this node are processed within the same step.

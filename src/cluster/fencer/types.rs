@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::log::LogWrite;
 pub use crate::terms::FenceAction as Action;
 use crate::terms::{Disks, NodeName, RscId, Term};
 pub use systole_protocol::fencer::{
@@ -150,13 +151,26 @@ pub struct Outcome {
     pub result: Result<(), Failure>,
 }
 
+impl Outcome {
+    pub(super) fn failure(failure: Failure) -> Self {
+        Self {
+            delegate: None,
+            result: Err(failure),
+        }
+    }
+
+    /// Whether an operator's confirmation has ended the operation.
+    pub fn is_manual_confirmation(&self) -> bool {
+        self.delegate.as_deref() == Some(super::MANUAL_CONFIRMATION_DELEGATE)
+    }
+}
+
 /// An operation update sent to all fencers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperationUpdate {
     /// The operation's history record.
     pub record: Record,
-    /// If set, cancels the operation's [`DeviceRunRequest`] that has this request id. Peers of
-    /// older releases ignore the field and finish the run.
+    /// If set, cancels the operation's [`DeviceRunRequest`] that has this request id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancel: Option<PeerRequestId>,
 }
@@ -232,7 +246,6 @@ pub enum Event {
     /// is then completed. It also continues if another client is waiting for it.
     Withdraw(NodeName),
     /// A node has a new incarnation, which the operations in progress may not end.
-    #[doc(hidden)]
     Restarted(NodeName),
     /// The nodes whose run lease is still being renewed. They feed their watchdog, so watchdog
     /// fencing does not succeed for them.
@@ -242,7 +255,6 @@ pub enum Event {
     /// A fencer cannot be reached: all requests to it fail.
     Unreachable(NodeName),
     /// This message to a fencer could not be delivered.
-    #[doc(hidden)]
     Undelivered(NodeName, Message),
     /// An agent run finished.
     Ended {
@@ -255,6 +267,8 @@ pub enum Event {
     },
     /// Metadata was read, or reading it failed.
     Features(String, Option<FenceAgentFeatures>),
+    /// The log has accepted or refused an [`Effect::Write`].
+    Written(LogWrite, bool),
     /// A timer expired.
     Tick,
 }
@@ -271,6 +285,8 @@ pub enum Effect {
     PoweredOff(NodeName),
     /// Read the metadata of an agent.
     ReadFeatures(String),
+    /// Write to the log until it has decided. The result returns as [`Event::Written`].
+    Write(LogWrite),
     /// Send a message to another fencer.
     Send(NodeName, Message),
     /// An operation requested on this node has finished. Used by the coordinator and for the status

@@ -1,5 +1,5 @@
-//! Transitions of a node's lifecycle that the Raft log orders: joins, shutdowns,
-//! fencing, and the removal of a vote. See `docs/design/lifecycle.md`.
+//! Transitions of a node's lifecycle that the Raft log orders: joins, shutdowns, fencing, and the
+//! removal of a vote. See `docs/design/lifecycle.md`.
 //!
 //! Inputs: a [`Transition`], the CIB and the voters at its position in the log.
 //! Outputs: the next [`Record`], or a `Rejection`.

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::Service;
 use crate::cib::status::node_state::NodeState;
-use crate::fencer::{self, MANUAL_CONFIRMATION_DELEGATE};
+use crate::fencer::{self, FencingOrder, MANUAL_CONFIRMATION_DELEGATE};
 use crate::lifecycle::{
     FencingRequest, Hold, Proof, Record, Transition, is_awaited, joined_incarnation,
 };
@@ -29,7 +29,8 @@ const END_ATTEMPTS: u32 = 3;
 pub(crate) fn logged_target(raft: &Raft, target: &NodeName) -> Option<NodeId> {
     let state = raft.local();
     let member = state.member_named(target.as_str())?;
-    (crate::fencing_log::is_used(raft) && member.role.runs_resources()).then_some(member.id)
+    let order = crate::fencing_log::order(raft).for_proof(member.role.runs_resources());
+    (order == FencingOrder::Logged).then_some(member.id)
 }
 
 /// An operator's fencing between its two transitions.

@@ -344,29 +344,37 @@ impl World {
         }
     }
 
+    fn write_fencing_entry(
+        &mut self,
+        n: usize,
+        now: crate::clock::Mono,
+        write: fencer::log::LogWrite,
+    ) {
+        let incarnation = self.nodes[n].daemon.presence.snapshot(now).incarnation;
+        self.spawn(n, |raft| async move {
+            let is_accepted = crate::fencing_log::write(&raft, &write, incarnation).await;
+            Some(DaemonEvent::FencingWritten(write, is_accepted))
+        });
+    }
+
     pub(super) fn step_fencer(&mut self, n: usize, event: fencer::Event) {
-        let is_logged = self.with_raft(n, crate::fencing_log::is_used) == Some(true);
+        let order = self.with_raft(n, crate::fencing_log::order);
         let (random, wall_ms) = (self.next_random(), self.wall_ms(n));
         let node = &mut self.nodes[n];
         let now = fencer::Now {
             mono: node.local_time(self.now),
             wall_ms,
             random,
+            // A remote node has no log.
+            order: order.unwrap_or(fencer::FencingOrder::Local),
         };
         let mut effects = Vec::new();
-        fencer::log_of(&mut node.daemon.fencer).is_used = is_logged;
         node.daemon.fencer.step(now, event, &mut effects);
-        for write in fencer::log_of(&mut node.daemon.fencer).take_writes() {
-            let incarnation = self.nodes[n].daemon.presence.snapshot(now.mono).incarnation;
-            self.spawn(n, |raft| async move {
-                let is_accepted = crate::fencing_log::write(&raft, &write, incarnation).await;
-                Some(DaemonEvent::FencingWritten(write, is_accepted))
-            });
-        }
         for effect in effects {
             use fencer::Effect;
             match effect {
                 Effect::Run(run, call) => self.run_fence_agent(n, run, &call),
+                Effect::Write(write) => self.write_fencing_entry(n, now.mono, write),
                 Effect::ReadFeatures(agent) => {
                     let features = self.fence_agent_features();
                     self.schedule_daemon_event(

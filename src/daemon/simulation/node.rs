@@ -422,13 +422,7 @@ impl World {
             }
             DaemonEvent::FencingWritten(write, is_accepted) => {
                 self.trace(format_args!("{} {write:?}: {is_accepted}", n + 1));
-                let mono = self.nodes[n].local_time(self.now);
-                fencer::log_of(&mut self.nodes[n].daemon.fencer).on_written(
-                    mono,
-                    &write,
-                    is_accepted,
-                );
-                self.step_fencer(n, fencer::Event::Tick);
+                self.step_fencer(n, fencer::Event::Written(write, is_accepted));
             }
             DaemonEvent::ShutdownRequested(is_recorded) => {
                 self.on_shutdown_requested(n, is_recorded)

@@ -5,6 +5,19 @@ use std::os::unix::fs::PermissionsExt;
 use super::*;
 use crate::fencer::{Action, Command, Device, PriorityDelay};
 
+struct NoLog;
+
+#[async_trait::async_trait]
+impl LogWriter for NoLog {
+    fn order(&self) -> FencingOrder {
+        FencingOrder::Local
+    }
+
+    async fn write(&self, write: &LogWrite) -> bool {
+        panic!("local fencing wrote {write:?}")
+    }
+}
+
 struct Fixture {
     dir: tempfile::TempDir,
     handle: Handle,
@@ -20,10 +33,11 @@ impl Fixture {
             secrets: dir.path().join("secrets"),
             extra_env: Vec::new(),
         };
-        let (handle, out) = start(Config {
+        let config = Config {
             node: "h1".into(),
             place: agent_env,
-        });
+        };
+        let (handle, out) = start(config, Arc::default(), Arc::new(NoLog));
         Self { dir, handle, out }
     }
 

@@ -15,19 +15,22 @@ pub(super) struct Arming {
 
 impl Jobs {
     /// Returns whether a job's agent may start now. If not, asks for that permission.
-    pub(super) fn ensure_permitted(&mut self, at: usize, now: Mono, out: &mut StepOutput) -> bool {
+    pub(super) fn ensure_permitted(&mut self, at: usize, now: Now, out: &mut StepOutput) -> bool {
         let job = &mut self.jobs[at];
-        if !self.log.is_used {
-            return job.ensure_confirmed(now, out);
+        if job.order() == FencingOrder::Logged {
+            return self.ensure_armed(at, now.mono);
         }
-        if !matches!(job.kind, JobKind::Fence { term: Some(_), .. }) {
-            let is_confirmed = job.ensure_confirmed(now, out);
-            // The entry only keeps the target unused: the agent may outlast its operation.
-            if is_confirmed && job.action != "on" {
-                self.propose_run(at, now, VALID_MS);
-            }
-            return is_confirmed;
+        let is_confirmed = job.ensure_confirmed(now.mono, out);
+        let is_operators = matches!(job.kind, JobKind::Fence { term: None, .. });
+        // The entry only keeps the target unused: the agent may outlast its operation.
+        if is_confirmed && is_operators && job.action != "on" && now.order == FencingOrder::Logged {
+            self.propose_run(at, now.mono, VALID_MS);
         }
+        is_confirmed
+    }
+
+    fn ensure_armed(&mut self, at: usize, now: Mono) -> bool {
+        let job = &mut self.jobs[at];
         let mut valid_ms = VALID_MS;
         if let Some(arming) = &job.arming {
             let (EntryState::Committed { .. }, age_ms) = self.log.require(now, &arming.entry)

@@ -31,11 +31,12 @@ impl Jobs {
         });
     }
 
-    /// Whether a coordinator's fencing job became due after the step at `stepped_at`, and so long
+    /// Whether a coordinator's local job became due after the step at `stepped_at`, and so long
     /// ago that this daemon must have been suspended.
     pub(in crate::fencer) fn has_overslept(&self, stepped_at: Mono, now: Mono) -> bool {
         let waiting = self.jobs.iter().filter(|job| job.run.is_none());
-        let mut due = waiting.filter(|job| job.is_for_coordinator());
+        let mut due =
+            waiting.filter(|job| job.is_for_coordinator() && job.order() == FencingOrder::Local);
         due.any(|job| job.ready_at() > stepped_at && now.since(job.ready_at()) > SUSPENDED_AFTER_MS)
     }
 

@@ -3,8 +3,7 @@
 //!
 //! The cancellation may have been lost in the meantime, and the target may be healthy again. The
 //! job therefore starts only if its owner has just shown that the operation is open. The owner's
-//! history shows that, and nodes of every release send it on request. Jobs that the log orders are
-//! armed instead.
+//! history shows that. Jobs that the log orders are armed instead.
 
 use super::*;
 use crate::fencer::types::{Record, State};

@@ -7,11 +7,12 @@ mod responses;
 mod takeover;
 
 use super::*;
+use crate::fencer::log::LogWrite;
 use crate::fencer::sbd_check;
 use crate::fencer::types::{AgentRun, DeviceRunRequest};
 use crate::fencer::{
-    Device, DeviceCall, DeviceVerb, FenceAgentFeatures, FencerToolRequest, LevelTarget, RunId,
-    State,
+    Device, DeviceCall, DeviceVerb, FenceAgentFeatures, FencerToolRequest, FencingOrder,
+    LevelTarget, RunId, State,
 };
 use crate::terms::Disks;
 
@@ -27,6 +28,9 @@ struct Network {
     log: Vec<String>,
     /// The run requests that were sent to other nodes.
     run_requests: Vec<DeviceRunRequest>,
+    /// The writes that the log has not decided.
+    writes: Vec<(NodeName, LogWrite)>,
+    order: FencingOrder,
     ms: u64,
     features: FenceAgentFeatures,
 }
@@ -43,6 +47,8 @@ impl Network {
             runs: Vec::new(),
             log: Vec::new(),
             run_requests: Vec::new(),
+            writes: Vec::new(),
+            order: FencingOrder::Local,
             ms: 0,
             features: FenceAgentFeatures {
                 actions: actions.map(str::to_owned).into(),
@@ -85,6 +91,7 @@ impl Network {
                 mono: Mono(self.ms),
                 wall_ms: self.ms as i64,
                 random: 0,
+                order: self.order,
             };
             let mut effects = Vec::new();
             let Some(machine) = self.nodes.get_mut(&node) else {
@@ -123,6 +130,7 @@ impl Network {
                     Effect::DeviceDone { call, result } => {
                         self.log.push(format!("{node}: call {call} {result:?}"));
                     }
+                    Effect::Write(write) => self.writes.push((node.clone(), write)),
                     Effect::Kill(run) => {
                         self.runs.retain(|it| (&it.0, it.1) != (&node, run));
                         self.log.push(format!("{node}: kill"));

@@ -18,7 +18,7 @@ impl Machine {
     pub(super) fn note_last_fencing(&mut self, now: Mono, op: &Operation, record: &Record) {
         let last = match op.has_fenced() {
             true if op.has_target_restarted => LastFencing::Overtaken {
-                took_ms: now.since(op.begun_at),
+                took_ms: now.since(op.begun.mono),
             },
             true if op.request.client != TWO_NODE_CLIENT => LastFencing::Proof(record.clone()),
             _ => return,

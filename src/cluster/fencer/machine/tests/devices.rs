@@ -62,6 +62,7 @@ fn a_device_is_not_used_before_its_metadata_is_read() {
         mono: Mono(0),
         wall_ms: 0,
         random: 0,
+        order: FencingOrder::Local,
     };
     let device = crate::fencer::device::example("f", ALL);
     // Step the machine directly, because `Network` would deliver the metadata at once.

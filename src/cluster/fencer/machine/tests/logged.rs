@@ -1,15 +1,12 @@
 //! Fencing that the log orders: h1 coordinates, and h2 has the devices for h3.
 
 use super::*;
-use crate::fencer::log::LogWrite;
 
 const WITHDRAWN: &str = "h1: done h3 failed: the fencing request was withdrawn before a device ran";
 
 fn requested(action: Action, levels: &[&str]) -> Network {
     let mut net = Network::new(&["h1", "h2", "h3"]);
-    net.nodes
-        .values_mut()
-        .for_each(|it| log_of(it).is_used = true);
+    net.order = FencingOrder::Logged;
     let hosts: &[_] = &[("pcmk_host_list", "h3")];
     net.configure(&["h2"], &[("a", hosts), ("b", hosts)], levels);
     net.configure(&["h1"], &[], levels);
@@ -28,22 +25,13 @@ fn requested(action: Action, levels: &[&str]) -> Network {
 impl Network {
     /// Decides a node's writes. Returns `+` for each that opens an entry, and `-` for the others.
     fn decide(&mut self, node: &str, is_accepted: bool) -> String {
-        let log = log_of(self.nodes.get_mut(&NodeName::from(node)).unwrap());
-        let writes = log.take_writes();
-        writes
-            .iter()
-            .for_each(|it| log.on_written(Mono(self.ms), it, is_accepted));
-        self.send_event(node, Event::Tick);
-        writes
-            .iter()
-            .map(|it| {
-                if matches!(it, LogWrite::Open(_)) {
-                    '+'
-                } else {
-                    '-'
-                }
-            })
-            .collect()
+        let writes = Vec::from_iter(self.writes.extract_if(.., |it| it.0.as_str() == node));
+        let decide = |(_, write)| {
+            let is_open = matches!(write, LogWrite::Open(_));
+            self.send_event(node, Event::Written(write, is_accepted));
+            if is_open { '+' } else { '-' }
+        };
+        writes.into_iter().map(decide).collect()
     }
 }
 
@@ -77,6 +65,16 @@ fn lost_cancellation_still_closes_the_operation() {
     net.disconnected.insert("h2".into());
     net.send_event("h1", Event::Withdraw("h3".into()));
     assert_eq!(net.decide("h1", true), "-");
+}
+
+#[test]
+fn switch_to_two_node_mode_withdraws_a_logged_operation() {
+    let mut net = requested(Action::Off, &["a"]);
+    net.decide("h1", true);
+    net.order = FencingOrder::Local;
+    net.advance_to(1);
+    assert_eq!(net.log(), WITHDRAWN);
+    assert_eq!(net.decide("h2", true) + &net.log(), "+");
 }
 
 #[test]

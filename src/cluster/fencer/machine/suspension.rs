@@ -1,8 +1,12 @@
-//! Timers that keep a suspended coordinator from fencing where the log cannot: below cluster level 4,
-//! in two-node mode, and with a watchdog.
+//! Timers that keep a suspended coordinator from fencing where the log cannot: in a local
+//! operation, and with a watchdog, whose proof is the passing of time.
 
-use super::*;
+use super::{COORDINATOR_CLIENT, Machine};
+use crate::clock::Mono;
+use crate::fencer::FencingOrder;
 use crate::fencer::jobs::SUSPENDED_AFTER_MS;
+use crate::fencer::operation::Operation;
+use crate::fencer::step::{Now, StepOutput};
 
 /// Interval between ticks while a coordinator's operation is open, to detect a suspension.
 const SUSPENSION_CHECK_MS: u64 = 100;
@@ -14,21 +18,21 @@ const SHORT_SUSPENSION_MS: u64 = 300;
 /// term, of its lost majority, or of the target's return.
 const RESUME_DELAY_MS: u64 = 200;
 
-fn is_timed(op: &Operation, log: &FencingLog) -> bool {
-    op.is_only_for(&[COORDINATOR_CLIENT]) && (!log.is_used || op.may_use_watchdog())
+fn is_timed(op: &Operation) -> bool {
+    op.is_only_for(&[COORDINATOR_CLIENT])
+        && (op.order() == FencingOrder::Local || op.may_use_watchdog())
 }
 
 impl Machine {
     pub(super) fn handle_suspension(&mut self, now: Now, out: &mut StepOutput) {
-        if !self.jobs.log.is_used && self.jobs.has_overslept(self.stepped_at, now.mono) {
+        if self.jobs.has_overslept(self.stepped_at, now.mono) {
             let reason = "the daemon that was to run the device was suspended";
             self.jobs.abandon_coordinator_jobs(now, reason, out);
         }
         if now.mono.since(self.stepped_at) > SUSPENSION_CHECK_MS + SUSPENDED_AFTER_MS {
             // Another coordinator may have taken over, and the target may have returned.
-            let open = self.operations.iter_mut();
-            open.filter(|op| is_timed(op, &self.jobs.log))
-                .for_each(|op| op.withdraw(now, out));
+            let timed = self.operations.iter_mut().filter(|op| is_timed(op));
+            timed.for_each(|op| op.withdraw(now, out));
         }
         // A delay is never extended, so that an overloaded node still makes progress.
         let is_late = now.mono.since(self.stepped_at) > SHORT_SUSPENSION_MS;
@@ -38,10 +42,7 @@ impl Machine {
     }
 
     pub(super) fn next_suspension_check(&self) -> Option<Mono> {
-        let is_due = self
-            .operations
-            .iter()
-            .any(|op| is_timed(op, &self.jobs.log));
+        let is_due = self.operations.iter().any(is_timed);
         is_due.then(|| self.stepped_at.plus(SUSPENSION_CHECK_MS))
     }
 }
