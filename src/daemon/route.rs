@@ -144,10 +144,8 @@ impl Router {
         let mut tick = tokio::time::interval(TICK_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         self.inherit_resources();
-        self.node.use_lifecycle();
         coordinator::announce_lifecycle(&self.coordinator);
         self.members_changed().await;
-        self.step(Event::OwnershipKept).await;
         self.poll_watchdog().await;
         self.step(Event::Began).await;
         loop {
@@ -202,9 +200,12 @@ impl Router {
                 Input::TwoNode(two_node_request) => {
                     self.report_peer_restarts().await;
                     let own = super::addresses::member_addresses(&self.raft.local(), self.me);
-                    self.node.set_cluster_link(cluster_link::read(&own).await);
-                    self.node.set_peer_overdue_ms(self.raft.peer_overdue_ms());
-                    self.step(Event::Want(two_node_request)).await;
+                    let event = Event::TwoNodeRequest {
+                        request: two_node_request,
+                        link: cluster_link::read(&own).await,
+                        overdue_ms: self.raft.peer_overdue_ms(),
+                    };
+                    self.step(event).await;
                 }
                 Input::Tick => self.tick().await,
             }

@@ -34,8 +34,9 @@ pub(super) struct OwnershipClaims<'a> {
     pub(super) identity: &'a NodeIdentity,
     pub(super) incarnation: Option<u64>,
     pub(super) rules: Option<&'a StopRules>,
-    /// Whether all members maintain the record. Otherwise it may have outdated entries.
-    pub(super) is_record_complete: bool,
+    /// Whether a start or promotion fails if another node has claimed it. That applies to
+    /// writes through Raft, not to the overlay.
+    pub(super) is_exclusive: bool,
 }
 
 impl OwnershipClaims<'_> {
@@ -91,7 +92,7 @@ impl OwnershipClaims<'_> {
             _ => return None,
         };
         let owner = owner.with("pending", key);
-        let is_enforced = self.is_record_complete && !seeded(Bug::OwnershipIgnored);
+        let is_enforced = self.is_exclusive && !seeded(Bug::OwnershipIgnored);
         Some(match execution.op.task {
             Verb::Start if is_enforced && is_single_instance(self.cib, rsc) => {
                 ownership::merge_exclusively(owner, None)

@@ -11,34 +11,32 @@
 
 mod departure;
 mod dispatch;
-mod fencing_results;
+mod fencing;
 mod lease;
 mod short_lease;
 mod takeover;
 mod two_node;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::authority::AuthorityInputs;
-use super::stop_rules::LocalResources;
 use super::types::{Effect, Event, Member, Now, Settings};
 use super::{convert, devices};
 use crate::attributes;
 use crate::cib::{self, Cib, Command};
 use crate::clock::Mono;
 use crate::coordinator::{self, CommandAuthority};
-use crate::degradation::{self, Degradation};
+use crate::degradation;
 use crate::executor;
 use crate::fencer;
 use crate::policy::EffectiveOptions;
-use crate::presence::{self, PeerState};
+use crate::presence;
 use crate::raft::{Leadership, TwoNodePhase};
 use crate::seeded::{Bug, seeded};
-use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName, Term};
+use crate::terms::{NodeId, Term};
 
-#[doc(hidden)]
 pub use takeover::loss_timeout_ms;
-use takeover::{FencingContext, TakeoverState};
+use {fencing::FencingState, lease::LeaseState, takeover::TakeoverState, two_node::TwoNodeState};
 
 /// A node's own state, and what it has sent to its components.
 #[derive(Debug)]
@@ -61,50 +59,14 @@ pub struct Machine {
     unacknowledged_authorities: u32,
     /// The voter sets last sent to the lease module.
     voters: Vec<BTreeSet<NodeId>>,
-    lost_at: Option<Mono>,
-    killed: bool,
-    lease_until: Mono,
     /// The newest term sent to the executor and fencer.
     forwarded_term: Term,
-    /// The lease-expiry policy last sent to the lease module.
-    published_policy: Option<LeaseExpiryPolicy>,
-    /// Maximum lease length in the cluster.
-    longest_lease_ms: u64,
-    /// Whether a fence device can prove the loss of this node.
-    has_device: bool,
-    /// Whether the lease module was told that a fence device protects this node.
-    has_fence_protection: bool,
-    /// Two-node mode: the peer loss last reported to the coordinator.
-    reported_peer_loss: Option<u64>,
-    /// Two-node mode: the previous daemon kept its resources running without a lease, and this one
-    /// has not heard from the peer yet.
-    keeps_while_waiting: bool,
-    /// The count of the last [`Event::PeerRestarts`].
-    peer_restarts: u64,
-    /// See [`Self::set_peer_overdue_ms`].
-    peer_overdue_ms: u64,
-    /// See [`Self::set_cluster_link`].
-    cluster_link: super::two_node::ClusterLink,
-    /// Two-node mode: the peer was being fenced at the last tick.
-    is_fencing_peer: bool,
-    /// See [`Self::begin_shutdown`].
-    is_shutting_down: bool,
-    /// Each node's watchdog reset time, as last sent to the fencer.
-    watchdogs: BTreeMap<NodeName, u64>,
-    /// Each node's incarnation and SBD disks, as last sent to the fencer.
-    slots: BTreeMap<NodeName, (u64, Disks)>,
-    /// This node's watchdog timeout, as reported by its guard.
-    watchdog_ms: u64,
-    /// The shared disks on which the guard watches its SBD slot.
-    disks: Disks,
-    /// State for safe takeover; `None` below cluster level 3 (ownership tracking).
-    takeover: Option<TakeoverState>,
-    fencing: FencingContext,
-    /// Whether the cluster level allows lifecycle transitions.
-    has_lifecycle: bool,
+    lease: LeaseState,
+    takeover: TakeoverState,
+    fencing: FencingState,
+    two_node: TwoNodeState,
     /// Whether one of this node's transitions is being written.
     is_writing_transition: bool,
-    local: LocalResources,
 }
 
 impl Machine {
@@ -132,37 +94,13 @@ impl Machine {
             index,
             unacknowledged_authorities: 0,
             voters: Vec::new(),
-            lost_at: None,
-            killed: false,
-            lease_until: Mono(0),
             forwarded_term: Term(0),
-            published_policy: None,
-            longest_lease_ms: timing.lease_ms,
-            has_device: false,
-            has_fence_protection: false,
-            reported_peer_loss: None,
-            keeps_while_waiting: false,
-            peer_restarts: 0,
-            peer_overdue_ms: 0,
-            cluster_link: super::two_node::ClusterLink::Up,
-            is_fencing_peer: false,
-            is_shutting_down: false,
-            watchdogs: BTreeMap::new(),
-            slots: BTreeMap::new(),
-            watchdog_ms: 0,
-            disks: Disks::NONE,
-            takeover: None,
-            fencing: FencingContext::default(),
-            has_lifecycle: false,
+            lease: LeaseState::default(),
+            takeover: TakeoverState::default(),
+            fencing: FencingState::new(timing.lease_ms),
+            two_node: TwoNodeState::default(),
             is_writing_transition: false,
-            local: LocalResources::new(),
         }
-    }
-
-    /// Call this once the cluster level allows lifecycle transitions.
-    #[doc(hidden)]
-    pub fn use_lifecycle(&mut self) {
-        self.has_lifecycle = true;
     }
 
     /// Returns the coordinator's authority.
@@ -187,7 +125,7 @@ impl Machine {
 
     /// Returns the lease expiry known to the guard.
     pub fn lease_until(&self) -> Mono {
-        self.lease_until
+        self.lease.until
     }
 
     /// Returns the newest term sent to the executor and fencer.
@@ -203,7 +141,7 @@ impl Machine {
     /// Handles one event and appends the resulting effects to `effects`, in the order in which they
     /// must be performed.
     pub fn step(&mut self, now: &Now, event: Event, effects: &mut Vec<Effect>) {
-        self.keeps_while_waiting &= now.two_node == Some(TwoNodePhase::Waiting);
+        self.two_node.keeps_while_waiting &= now.two_node == Some(TwoNodePhase::Waiting);
         if self.update_options(now) {
             self.apply_cib(now, true, effects);
         }
@@ -258,9 +196,12 @@ impl Machine {
             Event::FencingEnded(record) => self.on_fencing_ended(now, record, effects),
             Event::FencingHistory(history) => self.on_fencing_history(&history),
             Event::PoweredOff(name) => self.on_powered_off(now, &name, effects),
-            Event::OwnershipKept => self.begin_takeover(now, effects),
             Event::LocalResources(local) => self.on_local_resources(local),
-            Event::Want(want) => self.on_two_node_request(now, want, effects),
+            Event::TwoNodeRequest {
+                request,
+                overdue_ms,
+                link,
+            } => self.on_two_node_request(now, request, overdue_ms, link, effects),
             Event::PeerRestarts(peer, count) => self.on_peer_restarts(peer, count, effects),
             Event::PeerReturned => self.withdraw_peer_fencing(effects),
             Event::Attributes(id, command) if self.uses_overlay => {
@@ -269,16 +210,29 @@ impl Machine {
             }
             Event::Attributes(id, command) => effects.push(Effect::WriteAttributes(id, command)),
             Event::Watchdog(timeout_ms, disks) => {
-                self.watchdog_ms = timeout_ms;
-                self.disks = disks;
+                self.lease.watchdog_ms = timeout_ms;
+                self.lease.disks = disks;
                 self.publish_expiry_policy(now, effects);
             }
-            Event::Gate(has_gate) => self.on_gate_status(has_gate),
+            Event::Gate(has_gate) => self.takeover.has_gate = has_gate,
             Event::Reloading => self.begin_reload(now, effects),
             Event::LeaveAlone => self.shut_down_without_cluster(now, effects),
             Event::Tick { active, busy } => self.tick(now, active, busy, effects),
         }
         self.update_authority(now, effects);
+        self.assert_invariants();
+    }
+
+    fn assert_invariants(&self) {
+        let is_alone = matches!(self.authority, CommandAuthority::Alone(_));
+        assert!(
+            self.uses_overlay == is_alone || seeded(Bug::OverlayKept),
+            "a node uses the overlay exactly while it acts without quorum"
+        );
+        assert!(
+            !matches!(self.authority, CommandAuthority::Leader(_)) || self.held() == Some(true),
+            "a leader commands only while it holds a lease"
+        );
     }
 
     /// Evaluates the cluster options if they may have changed, and returns whether they have. A
@@ -288,17 +242,11 @@ impl Machine {
         !self.uses_overlay && self.options.update(&self.cib, &now.policy_input())
     }
 
-    fn watchdog_deadlines(&self) -> BTreeMap<NodeName, u64> {
-        devices::watchdog_deadlines(&self.cib, &self.options, self.remaining_lease_lookup(None))
-    }
-
     fn on_start(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        self.watchdogs = self.watchdog_deadlines();
-        self.slots = devices::sbd_slots(&self.cib);
+        effects.push(Effect::Coordinator(coordinator::Event::OwnershipKept));
+        self.update_fencer(now, true, effects);
         self.check_fence_devices(now);
         self.publish_expiry_policy(now, effects);
-        self.configure_fencer(now, effects);
-        self.report_renewing_nodes(effects);
         self.update_takeover_config(now, true, effects);
         effects.push(Effect::Configured(self.cib.clone()));
         effects.push(Effect::Shown(self.cib.clone()));
@@ -399,91 +347,15 @@ impl Machine {
             self.publish_expiry_policy(now, effects);
             self.update_takeover_config(now, true, effects);
         }
-        let watchdogs = self.watchdog_deadlines();
-        let slots = devices::sbd_slots(&self.cib);
-        if config_changed || watchdogs != self.watchdogs || slots != self.slots {
-            self.watchdogs = watchdogs;
-            self.slots = slots;
-            self.configure_fencer(now, effects);
-        }
-        self.report_renewing_nodes(effects);
-    }
-
-    /// Returns a function that maps a fencing target to the time for which the target may still
-    /// hold a lease. That time includes the clock drift margin. If `now` is given, the function
-    /// uses the lease module's current estimate; otherwise it uses the maximum lease length.
-    fn remaining_lease_lookup<'a>(
-        &'a self,
-        now: Option<&'a Now>,
-    ) -> impl Fn(&NodeName) -> u64 + 'a {
-        let drift_ms = self.settings.timing.drift_ms;
-        move |name| {
-            let id = self.members.iter().find(|m| m.name == *name).map(|m| m.id);
-            let remaining = now.and_then(|now| {
-                let (_, ends) = now
-                    .presence
-                    .lease_ends
-                    .iter()
-                    .find(|(n, _)| Some(*n) == id)?;
-                Some(ends.since(now.mono))
-            });
-            remaining.unwrap_or(self.longest_lease_ms) + drift_ms
-        }
+        self.update_fencer(now, config_changed, effects);
     }
 
     /// Determines whether a fence device could prove the loss of this node.
     fn check_fence_devices(&mut self, now: &Now) {
         let me = &self.settings.name;
         let others = self.members.iter().map(|m| &m.name).filter(|n| *n != me);
-        self.has_device = self.options.fencing_enabled()
+        self.lease.has_device = self.options.fencing_enabled()
             && devices::can_be_fenced_by_peer(&self.cib, me, others, &now.policy_input());
-    }
-
-    pub(super) fn configure_fencer(&self, now: &Now, effects: &mut Vec<Effect>) {
-        self.configure_fencer_for(now, None, effects);
-    }
-
-    /// Configures the fencer with the current lease expiries, for fencing that starts immediately.
-    pub(super) fn configure_fencer_now(&self, now: &Now, effects: &mut Vec<Effect>) {
-        self.configure_fencer_for(now, Some(now), effects);
-    }
-
-    fn configure_fencer_for(&self, now: &Now, leases: Option<&Now>, effects: &mut Vec<Effect>) {
-        let name = &self.settings.name;
-        let mut event = devices::fencer_config_event(
-            &self.cib,
-            name,
-            &now.policy_input(),
-            self.remaining_lease_lookup(leases),
-        );
-        // In two-node mode each node keeps running until it is fenced, so its watchdog does not
-        // reset it.
-        if let (fencer::Event::Configured { watchdogs, .. }, Some(_)) = (&mut event, now.two_node) {
-            watchdogs.clear();
-        }
-        effects.push(Effect::Fencer(event));
-    }
-
-    /// Tells the fencer which peers are reachable. A peer counts as reachable if the failure
-    /// detector reports it as alive. Only the leader has those reports, so the other nodes list all
-    /// members as reachable.
-    fn update_fencer_peers(&self, now: &Now, effects: &mut Vec<Effect>) {
-        let alive = |id: NodeId| {
-            let is_alive = |(peer, state, _): &(NodeId, PeerState, u64)| {
-                *peer == id && matches!(state, PeerState::Alive { .. })
-            };
-            id == self.settings.me
-                || !self.authority_inputs.leadership.mine
-                || now.presence.peers.iter().any(is_alive)
-        };
-        let is_reachable = |id: NodeId| {
-            id == self.settings.me
-                || Degradation::of_node(&self.cib, &id.to_string())
-                    != Some(Degradation::Unreachable)
-        };
-        let members = (self.members.iter()).filter(|m| alive(m.id) && is_reachable(m.id));
-        let names = members.map(|m| m.name.clone()).collect();
-        effects.push(Effect::Fencer(fencer::Event::Peers(names)));
     }
 
     /// Recomputes the authority. This is the only place where it changes.

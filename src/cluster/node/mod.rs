@@ -16,22 +16,14 @@ mod authority;
 mod claims;
 mod machine;
 
-#[doc(hidden)]
 pub mod convert;
-#[doc(hidden)]
 pub mod devices;
-#[doc(hidden)]
 pub mod reports;
-#[doc(hidden)]
 pub mod stop_plan;
-#[doc(hidden)]
 pub mod stop_rules;
-#[doc(hidden)]
 pub mod two_node;
 
-#[doc(hidden)]
 pub use claims::guarded_targets;
 pub use machine::Machine;
-#[doc(hidden)]
 pub use machine::loss_timeout_ms;
 pub use types::{Effect, Event, Lease, Member, Now, Settings};

@@ -22,8 +22,8 @@ pub struct ReportBatch {
     reports: Vec<Report>,
     /// The stop rules that supply the expiry commitments of new claims. A remote node has none.
     rules: Option<Arc<StopRules>>,
-    /// Whether the cluster level is high enough that all members maintain the ownership record.
-    pub is_record_complete: bool,
+    /// Whether a start must be the only claim; see [`OwnershipClaims::is_exclusive`].
+    pub is_exclusive: bool,
     /// The incarnation of the queue from which the batch was taken.
     incarnation: ReportIncarnation,
 }
@@ -51,7 +51,7 @@ impl ReportBatch {
             identity: identity.clone(),
             reports,
             rules: None,
-            is_record_complete: false,
+            is_exclusive: false,
             incarnation: (0, None),
         })
     }
@@ -90,7 +90,7 @@ impl ReportBatch {
             identity,
             incarnation,
             rules: self.rules.as_deref(),
-            is_record_complete: self.is_record_complete,
+            is_exclusive: self.is_exclusive,
         };
         let claims = self
             .reports
@@ -173,11 +173,12 @@ pub struct ReportQueue {
     identity: NodeIdentity,
     incarnation: ReportIncarnation,
     reports: VecDeque<Report>,
-    /// The node's current stop rules; `None` below cluster level 3 (ownership tracking).
+    /// The node's current stop rules; `None` until it has its first stop plan.
     pub rules: Option<Arc<StopRules>>,
 }
 
 impl ReportQueue {
+    /// Creates the empty queue of a node.
     pub fn new(me: NodeId, name: &NodeName) -> Self {
         Self {
             identity: NodeIdentity::new(me, name.clone()),
@@ -192,6 +193,7 @@ impl ReportQueue {
         self.incarnation
     }
 
+    /// Whether no report waits.
     pub fn is_empty(&self) -> bool {
         self.reports.is_empty()
     }
@@ -229,7 +231,7 @@ impl ReportQueue {
         loop {
             let mut batch = ReportBatch::take_next_for(&mut self.reports, &self.identity)?;
             batch.rules.clone_from(&self.rules);
-            batch.is_record_complete = self.rules.is_some();
+            batch.is_exclusive = self.rules.is_some();
             batch.incarnation = self.incarnation;
             if let Some(command) = batch.command(cib, self.incarnation.1) {
                 return Some((batch, command));

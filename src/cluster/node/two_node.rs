@@ -24,7 +24,6 @@ const TURN_TOLERANCE_MS: u64 = 2_000;
 const DEFAULT_FENCING_TIMEOUT_MS: u64 = 60_000;
 
 /// The state of the interfaces on which this node reaches its peer.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ClusterLink {
     /// One of them works, or their state is unknown.

@@ -109,17 +109,21 @@ pub enum Event {
     FencingHistory(Arc<Vec<fencer::Record>>),
     /// A power device reports a suspected node as off.
     PoweredOff(NodeName),
-    /// The cluster level is now high enough that all members maintain the ownership record.
-    OwnershipKept,
     /// The resources that may run on this node have changed.
     LocalResources(LocalResources),
     /// Two-node mode: a request from Raft.
-    Want(TwoNodeRequest),
+    TwoNodeRequest {
+        /// The request.
+        request: TwoNodeRequest,
+        /// The time since the peer's loss timeout ended.
+        overdue_ms: u64,
+        /// The state of this node's interfaces.
+        link: super::two_node::ClusterLink,
+    },
     /// Two-node mode: the peer whose fencing is pending is responding again.
     PeerReturned,
     /// Two-node mode: how often the peer has restarted. Sent on each tick, and before each
-    /// [`Event::Want`].
-    #[doc(hidden)]
+    /// [`Event::TwoNodeRequest`].
     PeerRestarts(NodeId, u64),
     /// A write requested by the attribute manager.
     Attributes(attributes::WriteId, Command),

@@ -109,7 +109,7 @@ impl ConnectionWriter {
             waiting.retain(|report| !is_already_recorded(&cib, &self.node, report));
             while let Some(mut batch) = ReportBatch::take_next_for(&mut waiting, &identity) {
                 let cib = self.raft.local().cib.clone();
-                batch.is_record_complete = true;
+                batch.is_exclusive = true;
                 let Some(command) = batch.command(&cib, None) else {
                     continue;
                 };

@@ -316,9 +316,7 @@ impl World {
         self.step_presence(n, presence::Event::Startup(startup));
         // Every component knows the persisted term before it sends anything.
         self.announce_term(n);
-        self.nodes[n].daemon.machine.use_lifecycle();
         crate::coordinator::use_lifecycle(&mut self.nodes[n].daemon.coordinator);
-        self.step_node(n, Event::OwnershipKept);
         self.members_changed(n);
         self.poll_watchdog(n);
         self.step_node(n, Event::Began);

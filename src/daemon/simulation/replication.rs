@@ -177,8 +177,12 @@ impl World {
             self.trace(format_args!("{} {request:?}", n + 1));
             self.report_peer_restarts(n);
             let overdue_ms = self.with_raft(n, Raft::peer_overdue_ms).unwrap_or(0);
-            self.nodes[n].daemon.machine.set_peer_overdue_ms(overdue_ms);
-            self.step_node(n, Event::Want(request));
+            let event = Event::TwoNodeRequest {
+                request,
+                overdue_ms,
+                link: node::two_node::ClusterLink::Up,
+            };
+            self.step_node(n, event);
         }
         for output in outputs {
             match output {

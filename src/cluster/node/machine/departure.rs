@@ -12,7 +12,7 @@ impl Machine {
     /// Writes the transition that the lifecycle record awaits from this node, if any.
     pub(super) fn update_lifecycle(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         let has_lease = self.authority_inputs.held == Some(true) && !self.uses_overlay;
-        if !self.has_lifecycle || !has_lease || self.is_writing_transition {
+        if !has_lease || self.is_writing_transition {
             return;
         }
         let (node, record) = (self.settings.me, Record::read(&self.cib));

@@ -58,7 +58,7 @@ impl Machine {
                 let request =
                     convert::fence_request(&key, term, target, action, timeout_ms, delay_ms);
                 // Watchdog fencing may be needed, and its wait depends on the target's lease.
-                if self.watchdogs.contains_key(&request.target) {
+                if self.fencing.watchdogs.contains_key(&request.target) {
                     self.configure_fencer_now(now, effects);
                 }
                 let command = Box::new(fencer::Command::Fence(request));

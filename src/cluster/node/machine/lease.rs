@@ -2,6 +2,7 @@
 //! keeps the guard process and the leader informed of the lease-expiry policy.
 
 use super::{Effect, Machine, Now};
+use crate::clock::Mono;
 use crate::coordinator;
 use crate::executor;
 use crate::fencer;
@@ -9,7 +10,26 @@ use crate::node::convert;
 use crate::node::types::Lease;
 use crate::presence;
 use crate::seeded::{Bug, seeded};
-use crate::terms::Term;
+use crate::terms::{Disks, LeaseExpiryPolicy, Term};
+
+/// This node's lease, and what happens when it expires.
+#[derive(Debug, Default)]
+pub(super) struct LeaseState {
+    /// The expiry known to the guard.
+    pub(super) until: Mono,
+    /// When to kill the resources that still run, because the lease has ended early.
+    kill_at: Option<Mono>,
+    /// The lease-expiry policy last sent to the lease module.
+    pub(super) published_policy: Option<LeaseExpiryPolicy>,
+    /// Whether a fence device can prove the loss of this node.
+    pub(super) has_device: bool,
+    /// Whether the lease module was told that a fence device protects this node.
+    pub(super) has_fence_protection: bool,
+    /// This node's watchdog timeout, as reported by its guard.
+    pub(super) watchdog_ms: u64,
+    /// The shared disks on which the guard watches its SBD slot.
+    pub(super) disks: Disks,
+}
 
 impl Machine {
     pub(super) fn on_presence(
@@ -23,14 +43,13 @@ impl Machine {
             presence::Effect::LeaseHeld(until, incarnation) => {
                 self.authority_inputs.held = Some(true);
                 self.authority_inputs.incarnation = Some(incarnation);
-                self.lost_at = None;
-                self.killed = false;
+                self.lease.kill_at = None;
                 self.on_ownership_changed();
                 // Send the new lease to the guard before any resource starts under that lease.
                 // Otherwise the guard would enforce the previous lease.
-                self.lease_until = self.lease_until.max(until);
+                self.lease.until = self.lease.until.max(until);
                 self.send_lease_to_guard(now, effects);
-                let lease = executor::Event::Lease(self.lease_until);
+                let lease = executor::Event::Lease(self.lease.until);
                 effects.push(Effect::Executor(lease));
                 let accepts_commands = !self.authority_inputs.leaving_without_cluster;
                 effects.push(Effect::TakeOrders(accepts_commands));
@@ -39,10 +58,10 @@ impl Machine {
             presence::Effect::LeaseLost(at) => {
                 self.authority_inputs.held = Some(false);
                 // The guard process enforces stop budgets, but counts them from the lease's
-                // scheduled expiry. If the lease ended early, or there are no budgets, `tick`
-                // enforces the stop deadline.
-                let is_cut_short = at < self.lease_until;
-                self.lost_at = Some(at).filter(|_| self.takeover.is_none() || is_cut_short);
+                // scheduled expiry. If the lease ended early, `tick` acts shortly before the stop
+                // deadline, at which the guard would kill the resources and this daemon with them.
+                let deadline_ms = self.settings.timing.stop_deadline_ms * 4 / 5;
+                self.lease.kill_at = (at < self.lease.until).then(|| at.plus(deadline_ms));
                 effects.push(Effect::TakeOrders(false));
                 effects.push(Effect::Fencer(fencer::Event::LeaseLost));
                 effects.push(log(
@@ -91,20 +110,15 @@ impl Machine {
         if now.presence.held {
             // Use the absolute expiry, not the remaining time: the snapshot may be stale if the
             // lease thread has stalled.
-            self.lease_until = self.lease_until.max(now.presence.until);
+            self.lease.until = self.lease.until.max(now.presence.until);
             if !self.uses_overlay && !seeded(Bug::LeaseNotPassedOn) {
-                let lease = executor::Event::Lease(self.lease_until);
+                let lease = executor::Event::Lease(self.lease.until);
                 effects.push(Effect::Executor(lease));
             }
         }
-        // Act shortly before the stop deadline, at which the guard would kill the resources and
-        // this daemon with them.
-        let deadline_ms = self.settings.timing.stop_deadline_ms * 4 / 5;
-        let due = self
-            .lost_at
-            .is_some_and(|at| now.mono >= at.plus(deadline_ms));
-        if due && !self.killed && active && !self.keeps_running_without_lease(now) {
-            self.killed = true;
+        let is_due = self.lease.kill_at.is_some_and(|at| now.mono >= at);
+        if is_due && active && !self.keeps_running_without_lease(now) {
+            self.lease.kill_at = None;
             let reason =
                 "the deadline for stopping resources is near: killing those that still run";
             effects.push(Effect::Say(tracing::Level::ERROR, reason.into()));
@@ -113,8 +127,8 @@ impl Machine {
         if self.authority_inputs.leaving_without_cluster && !active && !busy {
             effects.push(Effect::MayLeave);
         }
-        if now.presence.longest_lease_ms > self.longest_lease_ms {
-            self.longest_lease_ms = now.presence.longest_lease_ms;
+        if now.presence.longest_lease_ms > self.fencing.longest_lease_ms {
+            self.fencing.longest_lease_ms = now.presence.longest_lease_ms;
             self.configure_fencer(now, effects);
         }
         // Two-node mode may have been enabled, or the two nodes may have just made contact.
@@ -130,15 +144,14 @@ impl Machine {
             && self.authority_inputs.held == Some(false)
             && !now.presence.held
             && !self.keeps_running_without_lease(now);
-        let Some(takeover) = &mut self.takeover else {
-            return;
-        };
+        let takeover = &mut self.takeover;
         if !has_expired {
             return takeover.planner.enforced.clear();
         }
-        let expired_ms = now.mono.since(self.lease_until);
+        let expired_ms = now.mono.since(self.lease.until);
         let feature_set = self.cib.root().get("crm_feature_set").unwrap_or_default();
-        for (op, timeout_ms) in (takeover.planner).take_due_operations(&self.local, expired_ms) {
+        for (op, timeout_ms) in (takeover.planner).take_due_operations(&takeover.local, expired_ms)
+        {
             let node = &self.settings.name;
             let request = executor::OperationCommand::teardown(op, timeout_ms, node, feature_set);
             let command = Box::new(executor::Command::Execute(request));
@@ -157,21 +170,21 @@ impl Machine {
         // recovery must wait for the lease to expire, as it must with watchdog fencing and in
         // two-node mode.
         let recovery_waits =
-            now.two_node.is_some() || self.watchdogs.contains_key(&self.settings.name);
-        let has_fence_protection = self.has_device && !recovery_waits;
-        if self.has_fence_protection != has_fence_protection {
-            self.has_fence_protection = has_fence_protection;
+            now.two_node.is_some() || self.fencing.watchdogs.contains_key(&self.settings.name);
+        let has_fence_protection = self.lease.has_device && !recovery_waits;
+        if self.lease.has_fence_protection != has_fence_protection {
+            self.lease.has_fence_protection = has_fence_protection;
             effects.push(Effect::Presence(presence::Event::Fenced(
                 has_fence_protection,
             )));
         }
         let mut expiry_policy =
-            convert::lease_expiry_policy(&self.options, self.watchdog_ms, self.disks);
+            convert::lease_expiry_policy(&self.options, self.lease.watchdog_ms, self.lease.disks);
         expiry_policy.lets_go &= now.two_node.is_none();
-        if self.published_policy == Some(expiry_policy) {
+        if self.lease.published_policy == Some(expiry_policy) {
             return;
         }
-        self.published_policy = Some(expiry_policy);
+        self.lease.published_policy = Some(expiry_policy);
         self.send_lease_to_guard(now, effects);
         effects.push(Effect::Presence(presence::Event::Pledge(expiry_policy)));
     }
@@ -183,8 +196,8 @@ impl Machine {
         }
         let deadline_ms = self.settings.timing.stop_deadline_ms;
         effects.push(Effect::Guard(Lease {
-            until: self.lease_until.0,
-            stop_by: self.lease_until.plus(deadline_ms).0,
+            until: self.lease.until.0,
+            stop_by: self.lease.until.plus(deadline_ms).0,
             keep: self.keeps_running_without_lease(now),
             heard: now.presence.heard.0,
         }));

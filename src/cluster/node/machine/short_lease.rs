@@ -90,9 +90,7 @@ impl Machine {
     }
 
     fn resolve_suspension(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        let Some(takeover) = &mut self.takeover else {
-            return;
-        };
+        let takeover = &mut self.takeover;
         let may_wait = takeover.has_gate && has_time_to_wait(now);
         let is_over = |after: &mut Mono| now.presence.heard > *after || !may_wait;
         let Some(after) = takeover.suspended_after.take_if(is_over) else {
@@ -123,10 +121,10 @@ impl Machine {
         has_expired: impl Fn(u64) -> bool,
         effects: &mut Vec<Effect>,
     ) {
-        let keeps_running = self.keeps_running_without_lease(now);
-        let Some(takeover) = self.takeover.as_mut().filter(|_| !keeps_running) else {
+        if self.keeps_running_without_lease(now) {
             return;
-        };
+        }
+        let takeover = &mut self.takeover;
         let may_wait = takeover.has_gate && has_time_to_wait(now);
         let [suspended, stopped] = [true, false].map(|waits| {
             takeover.planner.local_resources_where(|it| {

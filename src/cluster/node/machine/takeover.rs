@@ -1,8 +1,7 @@
-//! Safe takeover of resources, used at cluster level 3 (ownership tracking) and higher. Covers the
-//! loss timeout, this node's stop plan, and the evidence that a leader needs before it recovers
-//! another node's resources.
+//! Safe takeover of resources: the loss timeout, this node's stop plan, and the evidence that a
+//! leader needs before it recovers another node's resources.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::short_lease::min_address_lease_ms;
@@ -37,11 +36,13 @@ fn address_lease_ms(cib: &Cib, timing: &Timing) -> Option<u64> {
     Some(ms.clamp(min_address_lease_ms(timing), timing.lease_ms))
 }
 
-/// Takeover state, which exists once the cluster level is 3 (ownership tracking) or higher.
+/// This node's stop plan, and what it was computed from.
 #[derive(Debug, Default)]
 pub(super) struct TakeoverState {
     pub(super) loss_ms: u64,
     pub(super) planner: StopPlanner,
+    /// The resources that may run here. The planner gets them with its next evaluation.
+    pub(super) local: LocalResources,
     /// The node's protection and its transient `maintenance` attribute. The current stop rules were
     /// computed from these two values and the configuration.
     rules_inputs: Option<(NodeProtection, Option<String>)>,
@@ -58,18 +59,6 @@ pub(super) struct TakeoverState {
     /// Whether the daemon is about to restart, for which `address-lease` leaves no time.
     is_reloading: bool,
     renewal_delay: super::short_lease::RenewalDelay,
-    /// Two-node mode: the peer's power device reports it as off.
-    pub(super) peer_is_off: bool,
-}
-
-/// State for judging fencing results: operations in progress, and nodes that still renew their
-/// lease.
-#[derive(Debug, Default)]
-pub(super) struct FencingContext {
-    /// Open fencing operations. Each entry holds the target and the boot id that the target had
-    /// when the operation was first seen.
-    pending: BTreeMap<fencer::OpId, (NodeName, Option<String>)>,
-    renewing: BTreeSet<NodeName>,
 }
 
 /// Returns the short lease of each node that holds addresses under one.
@@ -92,23 +81,7 @@ fn short_leases(cib: &Cib, timing: &Timing) -> BTreeMap<NodeId, ShortLease> {
     leases
 }
 
-fn node_boot_id<'a>(cib: &'a Cib, name: &NodeName) -> Option<&'a str> {
-    let mut states = cib.status()?.children_named("node_state");
-    let state = states.find(|state| state.get("uname") == Some(name.as_str()))?;
-    state
-        .get(coordinator::BOOT_ID_ATTRIBUTE)
-        .filter(|boot| !boot.is_empty())
-}
-
 impl Machine {
-    pub(super) fn begin_takeover(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        if self.takeover.is_none() {
-            self.takeover = Some(TakeoverState::default());
-            effects.push(Effect::Coordinator(coordinator::Event::OwnershipKept));
-            self.update_takeover_config(now, true, effects);
-        }
-    }
-
     /// Applies configuration changes. A node without a lease keeps its current stop plan, because
     /// the majority relies on that plan.
     pub(super) fn update_takeover_config(
@@ -118,9 +91,7 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         let (timing, is_two_node) = (self.settings.timing, now.two_node.is_some());
-        let Some(takeover) = &mut self.takeover else {
-            return;
-        };
+        let takeover = &mut self.takeover;
         if self.uses_overlay && takeover.rules_inputs.is_some() {
             return;
         }
@@ -148,11 +119,11 @@ impl Machine {
             || !self.options.fencing_enabled()
                 && timing.run_lease_ms(configured_ms) > timing.lease_ms;
         let protection = NodeProtection {
-            has_device: self.has_fence_protection || is_two_node,
+            has_device: self.lease.has_fence_protection || is_two_node,
             short_lease_ms: (is_wanted && !is_two_node && delay.permits(short_ms))
                 .then_some(short_ms),
             is_gated: gated_ms.is_some(),
-            is_quorum_ending: self.has_lifecycle && Record::read(&self.cib).ends_quorum,
+            is_quorum_ending: Record::read(&self.cib).ends_quorum,
         };
         let state = coordinator::state_of(&self.cib, self.settings.me);
         let mut attributes = state
@@ -186,48 +157,37 @@ impl Machine {
         }
     }
 
-    pub(super) fn on_gate_status(&mut self, has_gate: bool) {
-        if let Some(takeover) = &mut self.takeover {
-            takeover.has_gate = has_gate;
-        }
-    }
-
     /// Prepares a restart of the daemon by lengthening the short lease of this node's addresses.
     pub(super) fn begin_reload(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        if let Some(takeover) = &mut self.takeover {
-            takeover.is_reloading = true;
-        }
+        self.takeover.is_reloading = true;
         self.update_takeover_config(now, false, effects);
         self.allow_reload(effects);
     }
 
     /// Lets the daemon restart once the guard has the longer lease.
     fn allow_reload(&self, effects: &mut Vec<Effect>) {
-        let is_ready = |takeover: &TakeoverState| {
-            let gated = || takeover.planner.local_resources_where(|it| it.is_gated);
-            takeover.is_reloading && gated().is_empty()
+        let gated = || {
+            self.takeover
+                .planner
+                .local_resources_where(|it| it.is_gated)
         };
-        if self.takeover.as_ref().is_none_or(is_ready) {
+        if self.takeover.is_reloading && gated().is_empty() {
             effects.push(Effect::MayReload);
         }
     }
 
     pub(super) fn on_ownership_changed(&mut self) {
-        if let Some(takeover) = &mut self.takeover {
-            takeover.is_stale = true;
-        }
+        self.takeover.is_stale = true;
     }
 
     /// Tells the stop planner about the claims that these reports may cause.
     pub(super) fn note_claims(&mut self, reports: &[executor::Report]) {
-        if let Some(takeover) = &mut self.takeover {
-            let claimed = reports.iter().filter_map(claims::claimed_resource);
-            (takeover.planner.claimed).extend(claimed.map(|rsc| RscId::from(rsc.base())));
-        }
+        let claimed = reports.iter().filter_map(claims::claimed_resource);
+        (self.takeover.planner.claimed).extend(claimed.map(|rsc| RscId::from(rsc.base())));
     }
 
     pub(super) fn on_local_resources(&mut self, local: LocalResources) {
-        self.local = local;
+        self.takeover.local = local;
         self.on_ownership_changed();
     }
 
@@ -235,11 +195,9 @@ impl Machine {
     /// the plan before the record is updated, because other nodes rely on the record as soon as it
     /// is written.
     fn update_stop_plan(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        let Some(TakeoverState { planner, .. }) = &mut self.takeover else {
-            return;
-        };
+        let TakeoverState { planner, local, .. } = &mut self.takeover;
         let id = self.settings.me.to_string();
-        planner.local.clone_from(&self.local);
+        planner.local.clone_from(local);
         planner.recompute(&self.cib, &id);
         effects.push(Effect::StopPlan(
             Arc::clone(&planner.plan),
@@ -270,18 +228,15 @@ impl Machine {
 
     /// Whether both the guard and the ownership record have the budgets for the end of quorum.
     pub(super) fn has_full_stop_budgets(&self) -> bool {
-        self.takeover.as_ref().is_some_and(|it| {
-            matches!(it.rules_inputs, Some((protection, _)) if protection.is_quorum_ending)
-                && !it.is_stale
-                && it.planner.is_recorded()
-        })
+        let takeover = &self.takeover;
+        matches!(takeover.rules_inputs, Some((protection, _)) if protection.is_quorum_ending)
+            && !takeover.is_stale
+            && takeover.planner.is_recorded()
     }
 
     pub(super) fn on_stop_plan_written(&mut self, is_committed: bool) {
-        if let Some(takeover) = &mut self.takeover {
-            takeover.planner.on_written(is_committed);
-            takeover.is_stale = true;
-        }
+        self.takeover.planner.on_written(is_committed);
+        self.takeover.is_stale = true;
     }
 
     /// Performs the periodic takeover work. Ownership changes are batched per tick, because
@@ -290,9 +245,7 @@ impl Machine {
         self.update_takeover_config(now, false, effects);
         self.withdraw_obsolete_fencing(now, effects);
         let is_leased = !self.uses_overlay && self.authority_inputs.held != Some(false);
-        let Some(takeover) = &mut self.takeover else {
-            return;
-        };
+        let takeover = &mut self.takeover;
         let incarnation = self.authority_inputs.incarnation;
         if !takeover.planner.has_caught_up
             && convert::has_joined(&self.cib, self.settings.me, incarnation)
@@ -325,18 +278,6 @@ impl Machine {
         self.query_power(now, effects);
     }
 
-    /// Two-node mode: withdraws a fencing request that is no longer needed. The peer may restart
-    /// during the request's fencing delay, or this node may begin to shut down.
-    fn withdraw_obsolete_fencing(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        use crate::raft::TwoNodePhase::{Alone, Deciding, Fencing};
-        let was_fencing =
-            std::mem::replace(&mut self.is_fencing_peer, now.two_node == Some(Fencing));
-        let has_ended = was_fencing && !matches!(now.two_node, Some(Fencing | Deciding | Alone));
-        if has_ended || self.is_fencing_peer && self.spares_peer() {
-            self.withdraw_peer_fencing(effects);
-        }
-    }
-
     /// Tells the coordinator how long a node has been without a lease. A node is reported once that
     /// time exceeds the stop budget of at least one of its resources.
     pub(super) fn report_lease_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
@@ -365,7 +306,7 @@ impl Machine {
 
     /// Asks the power devices about suspected nodes; the fencer limits the rate.
     pub(super) fn query_power(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        if self.takeover.is_none() || !self.options.fencing_enabled() {
+        if !self.options.fencing_enabled() {
             return;
         }
         let peers = now.presence.peers.iter();
@@ -374,11 +315,8 @@ impl Machine {
         if now.two_node == Some(crate::raft::TwoNodePhase::Together) {
             suspects.clone_from(&now.presence.unheard);
         }
-        if let Some(takeover) = &mut self.takeover
-            && now.presence.unheard.is_empty()
-            && std::mem::take(&mut takeover.peer_is_off)
-        {
-            effects.push(Effect::LossTimeout(takeover.loss_ms));
+        if now.presence.unheard.is_empty() && std::mem::take(&mut self.two_node.is_peer_off) {
+            effects.push(Effect::LossTimeout(self.takeover.loss_ms));
         }
         let is_online = |id: NodeId| {
             coordinator::state_of(&self.cib, id)
@@ -407,11 +345,8 @@ impl Machine {
             return;
         };
         effects.push(Effect::Presence(presence::Event::PoweredOff(id)));
-        if now.two_node.is_some()
-            && now.presence.unheard.contains(&id)
-            && let Some(takeover) = &mut self.takeover
-        {
-            takeover.peer_is_off = true;
+        if now.two_node.is_some() && now.presence.unheard.contains(&id) {
+            self.two_node.is_peer_off = true;
             effects.push(Effect::LossTimeout(0));
         }
     }
@@ -419,68 +354,9 @@ impl Machine {
     /// Kills the running start and promote operations of resources that must stop on lease expiry.
     /// Stop budgets do not include time for these operations to finish.
     pub(super) fn interrupt_starts(&self, now: &Now, effects: &mut Vec<Effect>) {
-        if let Some(takeover) = self
-            .takeover
-            .as_ref()
-            .filter(|_| !self.keeps_running_without_lease(now))
-        {
-            let resources = takeover.planner.lease_bound_resources();
+        if !self.keeps_running_without_lease(now) {
+            let resources = self.takeover.planner.lease_bound_resources();
             effects.push(Effect::Executor(executor::Event::Interrupt(resources)));
-        }
-    }
-
-    pub(super) fn on_fencing_history(&mut self, history: &[fencer::Record]) {
-        let pending = &mut self.fencing.pending;
-        pending.retain(|op, _| history.iter().any(|record| record.op == *op));
-        for record in history
-            .iter()
-            .filter(|record| record.completed_ms.is_none())
-        {
-            let boot = node_boot_id(&self.cib, &record.target).map(str::to_owned);
-            pending
-                .entry(record.op.clone())
-                .or_insert((record.target.clone(), boot));
-        }
-    }
-
-    /// Whether the target has rebooted and rejoined since the fencing operation began. If the
-    /// device later kills the rebooted node after all, the node becomes unresponsive and a new
-    /// operation fences it.
-    fn has_rebooted(&self, (target, boot): &(NodeName, Option<String>)) -> bool {
-        let boots = boot.as_deref().zip(node_boot_id(&self.cib, target));
-        boots.is_some_and(|(old_boot, new_boot)| old_boot != new_boot)
-    }
-
-    /// Stops tracking a finished fencing operation and returns whether its result applies. The
-    /// result does not apply if the target has rebooted since the operation began.
-    pub(super) fn fencing_applies(&mut self, record: &fencer::Record) -> bool {
-        let pending = self.fencing.pending.remove(&record.op);
-        !pending.is_some_and(|it| self.has_rebooted(&it))
-    }
-
-    /// Tells the fencer which nodes may still be renewing their lease. These are the nodes that the
-    /// CIB shows as online, except for fencing targets that have rebooted since the operation
-    /// began. A node is marked lost only after a majority has refused it a lease. Until then, the
-    /// node may be feeding its watchdog.
-    pub(super) fn report_renewing_nodes(&mut self, effects: &mut Vec<Effect>) {
-        let mut renewing = BTreeSet::new();
-        if !self.watchdogs.is_empty() {
-            let online = NodeState::all(&self.cib)
-                .into_iter()
-                .filter(NodeState::is_active);
-            renewing.extend(online.map(|state| NodeName::from(state.name)));
-            for (target, _) in self
-                .fencing
-                .pending
-                .values()
-                .filter(|it| self.has_rebooted(it))
-            {
-                renewing.remove(target);
-            }
-        }
-        if self.fencing.renewing != renewing {
-            self.fencing.renewing.clone_from(&renewing);
-            effects.push(Effect::Fencer(fencer::Event::Renewing(renewing)));
         }
     }
 }

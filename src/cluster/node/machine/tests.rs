@@ -3,7 +3,7 @@
 use super::*;
 use crate::coordinator::{Effect as CoordinatorEffect, PeerLiveness, WriteId};
 use crate::node::Lease;
-use crate::presence::{LeaseSnapshot, Timing};
+use crate::presence::{LeaseSnapshot, PeerState, Timing};
 use crate::raft::{PeerLoss, TwoNodePhase, TwoNodeRequest};
 use crate::terms::TransitionKey;
 use crate::xml::Limits;
@@ -115,6 +115,18 @@ fn leadership_event(term: u64) -> Event {
     Event::Leadership(leadership, vec![[1, 2, 3].map(NodeId).into()])
 }
 
+fn peer_fencing_request() -> Event {
+    Event::TwoNodeRequest {
+        request: TwoNodeRequest::Fence {
+            number: 1,
+            peer: NodeId(2),
+            led: false,
+        },
+        overdue_ms: 0,
+        link: Default::default(),
+    }
+}
+
 fn key(action: i32) -> TransitionKey {
     format!("{action}:1:0:u").parse().expect("a key")
 }
@@ -142,6 +154,7 @@ fn describe(effect: &Effect) -> Option<String> {
         | Effect::Overlay(_)
         | Effect::Configured(_)
         | Effect::Shown(_)
+        | Effect::StopPlan(..)
         | Effect::Say(..) => return None,
         other => format!("{other:?}"),
     })
@@ -198,12 +211,7 @@ fn watchdog_fencing_is_disabled_in_two_node_mode() {
         emitted.contains(&"fencer: 0 watchdogs".into()),
         "{emitted:?}"
     );
-    let request = TwoNodeRequest::Fence {
-        number: 1,
-        peer: NodeId(2),
-        led: false,
-    };
-    let emitted = node.effects_of(Event::Want(request));
+    let emitted = node.effects_of(peer_fencing_request());
     // No other node can run the device.
     assert_eq!(emitted[0], r#"fencer: Peers({"h1"})"#);
     assert_eq!(emitted[1], "fencer: 0 watchdogs");
@@ -252,6 +260,7 @@ fn shutdown_without_cluster_stops_resources_first() {
         "TakeOrders(false)",
         "Abandon",
         "executor: Alone",
+        "executor: Interrupt([])",
         "coordinator: Alone(Term(0))",
     ];
     assert_eq!(emitted, expected);
@@ -325,6 +334,7 @@ fn node_without_quorum_uses_overlay_until_it_rejoins() {
         "fencer: LeaseLost",
         "Abandon",
         "executor: Alone",
+        "executor: Interrupt([])",
         "coordinator: Alone(Term(4))",
     ];
     assert_eq!(emitted, expected);
@@ -357,8 +367,9 @@ fn unexecuted_action_is_reported_with_and_without_quorum() {
 }
 
 #[test]
-fn remaining_resources_are_killed_before_stop_deadline() {
+fn resources_are_killed_before_the_stop_deadline_if_the_lease_ends_early() {
     let mut node = Node::new().with_lease();
+    node.now.presence.until = node.now.mono.plus(500);
     node.expire_lease();
     let tick = || Event::Tick {
         active: true,
@@ -403,11 +414,8 @@ fn two_node_peer_loss_is_reported_to_coordinator_once() {
 
 #[test]
 fn in_two_node_mode_fencing_is_withdrawn_when_the_peer_has_restarted() {
-    let withdraws_after = |phase, is_level_3| {
+    let withdraws_after = |phase| {
         let mut node = Node::new().with_lease();
-        if is_level_3 {
-            node.step(Event::OwnershipKept);
-        }
         let mut tick_in = |phase| {
             node.now.two_node = Some(phase);
             let (active, busy) = (false, false);
@@ -419,10 +427,8 @@ fn in_two_node_mode_fencing_is_withdrawn_when_the_peer_has_restarted() {
         assert!(!tick_in(TwoNodePhase::Fencing));
         tick_in(phase)
     };
-    for is_level_3 in [false, true] {
-        assert!(withdraws_after(TwoNodePhase::Together, is_level_3));
-        assert!(!withdraws_after(TwoNodePhase::Alone, is_level_3));
-    }
+    assert!(withdraws_after(TwoNodePhase::Together));
+    assert!(!withdraws_after(TwoNodePhase::Alone));
 }
 
 #[test]
@@ -444,7 +450,7 @@ fn lease_expiry_policy_follows_a_date_rule() {
         node.now.wall_s = start_s + offset_s;
         let (active, busy) = (true, false);
         node.step(Event::Tick { active, busy });
-        node.machine.published_policy.map(|it| it.lets_go)
+        node.machine.lease.published_policy.map(|it| it.lets_go)
     });
     assert_eq!(stops, [true, false, true].map(Some));
 }
@@ -501,7 +507,6 @@ fn restarted_daemon_keeps_resources_until_the_peer_has_the_newer_log() {
 fn node_that_is_shutting_down_fences_its_peer_only_if_that_is_off() {
     for is_off in [false, true] {
         let mut node = Node::new().with_lease();
-        node.step(Event::OwnershipKept);
         node.now.two_node = Some(TwoNodePhase::Fencing);
         node.now.presence.unheard = vec![NodeId(2)];
         if is_off {
@@ -512,11 +517,7 @@ fn node_that_is_shutting_down_fences_its_peer_only_if_that_is_off() {
         let emitted = node.step(Event::Tick { active, busy });
         let withdraws = |it: &Effect| matches!(it, Effect::Fencer(fencer::Event::Withdraw(_)));
         assert_eq!(emitted.iter().any(withdraws), !is_off);
-        let emitted = node.step(Event::Want(TwoNodeRequest::Fence {
-            number: 1,
-            peer: NodeId(2),
-            led: false,
-        }));
+        let emitted = node.step(peer_fencing_request());
         let fences = |it: &Effect| matches!(it, Effect::Fencer(fencer::Event::Command(_)));
         assert_eq!(emitted.iter().any(fences), is_off);
     }
@@ -530,7 +531,7 @@ fn two_node_mode_keeps_resources_running_while_fencing_is_disabled() {
     node.now.cib = cib(r#"<nvpair id="f" name="fencing-enabled" value="false"/>"#);
     node.step(Event::Changed(11, node.now.cib.clone()));
     assert!(!node.machine.options.fencing_enabled());
-    let declared = node.machine.published_policy.expect("a policy");
+    let declared = node.machine.lease.published_policy.expect("a policy");
     assert!(!declared.lets_go, "the leader must not rely on the lease");
     node.expire_lease();
     assert!(!node.machine.is_isolated());

@@ -13,48 +13,46 @@ use crate::xml::Element;
 /// How much longer than the loss timeout the peer may have been silent when its fencing is requested.
 const SILENCE_MARGIN_MS: u64 = 1_000;
 
+/// What a node knows about its peer.
+#[derive(Debug, Default)]
+pub(super) struct TwoNodeState {
+    /// The peer loss last reported to the coordinator.
+    reported_peer_loss: Option<u64>,
+    /// The previous daemon kept its resources running without a lease, and this one has not heard
+    /// from the peer yet.
+    pub(super) keeps_while_waiting: bool,
+    /// The count of the last [`super::Event::PeerRestarts`].
+    peer_restarts: u64,
+    /// The peer was being fenced at the last tick.
+    is_fencing_peer: bool,
+    /// The peer's power device reports it as off.
+    pub(super) is_peer_off: bool,
+    is_shutting_down: bool,
+}
+
 impl Machine {
     /// Continues the decision of the previous daemon in this boot to keep the resources running
     /// without a lease, until the peer responds. The peer cannot have taken them over without
     /// fencing this node.
-    #[doc(hidden)]
     pub fn keep_running_while_waiting(&mut self) {
-        self.keeps_while_waiting = true;
-    }
-
-    /// Sets the time since the peer's loss timeout ended. Call this before each
-    /// [`super::Event::Want`].
-    #[doc(hidden)]
-    pub fn set_peer_overdue_ms(&mut self, ms: u64) {
-        self.peer_overdue_ms = ms;
-    }
-
-    /// Sets the state of this node's interfaces. Call this before each [`super::Event::Want`].
-    #[doc(hidden)]
-    pub fn set_cluster_link(&mut self, link: two_node::ClusterLink) {
-        self.cluster_link = link;
+        self.two_node.keeps_while_waiting = true;
     }
 
     /// Call this when the node begins to shut down.
-    #[doc(hidden)]
     pub fn begin_shutdown(&mut self) {
-        self.is_shutting_down = true;
-    }
-
-    fn is_peer_off(&self) -> bool {
-        self.takeover.as_ref().is_some_and(|it| it.peer_is_off)
+        self.two_node.is_shutting_down = true;
     }
 
     /// A node that is shutting down would fence its only successor, which then waits for it.
     pub(super) fn spares_peer(&self) -> bool {
-        self.is_shutting_down && !self.is_peer_off()
+        self.two_node.is_shutting_down && !self.two_node.is_peer_off
     }
 
     /// Whether local resources keep running because it is unknown which of two nodes is down.
     pub(super) fn keeps_running_in_two_node(&self, now: &Now) -> bool {
         now.presence.may_keep
             && now.two_node.is_some_and(|phase| {
-                self.keeps_while_waiting || two_node::keeps_resources_running(phase)
+                self.two_node.keeps_while_waiting || two_node::keeps_resources_running(phase)
             })
     }
 
@@ -62,6 +60,8 @@ impl Machine {
         &self,
         now: &Now,
         two_node_request: TwoNodeRequest,
+        overdue_ms: u64,
+        link: two_node::ClusterLink,
         effects: &mut Vec<Effect>,
     ) {
         let TwoNodeRequest::Fence { number, peer, led } = two_node_request;
@@ -76,9 +76,9 @@ impl Machine {
             me: (self.settings.me, &self.settings.name),
             peer: (peer, &member.name),
             peer_was_leader: led,
-            peer_is_off: self.is_peer_off(),
-            late_ms: self.peer_overdue_ms,
-            link: self.cluster_link,
+            peer_is_off: self.two_node.is_peer_off,
+            late_ms: overdue_ms,
+            link,
         };
         let mut request =
             match two_node::build_fence_request(&now.cib, &now.policy_input(), race, number) {
@@ -88,8 +88,7 @@ impl Machine {
                 }
             };
         // An earlier fencing counts if the peer has been silent since it ended.
-        let loss_ms = self.takeover.as_ref().map_or(0, |it| it.loss_ms);
-        request.tolerance_ms = loss_ms + self.peer_overdue_ms + SILENCE_MARGIN_MS;
+        request.tolerance_ms = self.takeover.loss_ms + overdue_ms + SILENCE_MARGIN_MS;
         // Configure the fencer with this node as its only peer, because no other node can run the
         // device. Configure no watchdogs, because watchdog fencing does not apply in two-node mode.
         let me = [self.settings.name.clone()].into_iter().collect();
@@ -102,12 +101,26 @@ impl Machine {
     /// Two-node mode: tells the fencer that the peer has restarted. The CIB does not show that
     /// until both nodes have committed a write.
     pub(super) fn on_peer_restarts(&mut self, peer: NodeId, count: u64, effects: &mut Vec<Effect>) {
-        if std::mem::replace(&mut self.peer_restarts, count) != count
+        if std::mem::replace(&mut self.two_node.peer_restarts, count) != count
             && let Some(member) = self.members.iter().find(|m| m.id == peer)
         {
             effects.push(Effect::Fencer(fencer::Event::Restarted(
                 member.name.clone(),
             )));
+        }
+    }
+
+    /// Two-node mode: withdraws a fencing request that is no longer needed. The peer may restart
+    /// during the request's fencing delay, or this node may begin to shut down.
+    pub(super) fn withdraw_obsolete_fencing(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        use crate::raft::TwoNodePhase::{Alone, Deciding, Fencing};
+        let was_fencing = std::mem::replace(
+            &mut self.two_node.is_fencing_peer,
+            now.two_node == Some(Fencing),
+        );
+        let has_ended = was_fencing && !matches!(now.two_node, Some(Fencing | Deciding | Alone));
+        if has_ended || self.two_node.is_fencing_peer && self.spares_peer() {
+            self.withdraw_peer_fencing(effects);
         }
     }
 
@@ -124,7 +137,7 @@ impl Machine {
             return;
         };
         // Report it only once, because the peer may rejoin.
-        if self.reported_peer_loss.replace(loss.number) == Some(loss.number) {
+        if self.two_node.reported_peer_loss.replace(loss.number) == Some(loss.number) {
             return;
         }
         let Some(member) = self.members.iter().find(|m| m.id == loss.peer) else {
