@@ -50,9 +50,9 @@ pub(super) const MAX_REJECTIONS: u32 = 5;
 /// timeout for the action expires soon afterwards.
 const MAX_NOTIFY_ATTEMPTS: u32 = 600;
 
-/// The incarnation of each online node, as known to the coordinator (`Effect::Life`). A command is
-/// valid for one incarnation only. Work sent to an earlier incarnation is recovered elsewhere, so
-/// the returning node must not execute it, however late it arrives.
+/// The incarnation of each online node, as known to the coordinator (`Effect::TargetIncarnation`).
+/// A command is valid for one incarnation only. Work sent to an earlier one is recovered elsewhere,
+/// so the returning node must not execute it, however late it arrives.
 pub(super) type NodeIncarnations = watch::Sender<BTreeMap<NodeId, u64>>;
 
 /// Checks that this node may accept a command: it holds a run lease and is still in the command's

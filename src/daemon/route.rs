@@ -147,7 +147,7 @@ impl Router {
         coordinator::announce_lifecycle(&self.coordinator);
         self.members_changed().await;
         self.poll_watchdog().await;
-        self.step(Event::Began).await;
+        self.step(Event::Started).await;
         loop {
             let input = tokio::select! {
                 biased;
@@ -175,7 +175,7 @@ impl Router {
                 Input::Change(Err(missed)) => {
                     tracing::warn!("missed {missed} CIB changes; continuing from the latest state");
                     self.members_changed().await;
-                    self.step(Event::Missed).await;
+                    self.step(Event::ChangesMissed).await;
                 }
                 Input::Leadership => self.leadership_changed().await,
                 Input::Presence(effect) => {
@@ -238,7 +238,7 @@ impl Router {
         if change.members_changed {
             self.members_changed().await;
         }
-        self.step(Event::Changed(change.index, change.after.clone()))
+        self.step(Event::CibChanged(change.index, change.after.clone()))
             .await;
     }
 
@@ -317,7 +317,7 @@ impl Router {
                     let _ = waiting.send((op, outcome));
                     return;
                 }
-                self.step(Event::Fenced(request, outcome)).await;
+                self.step(Event::FencingResult(request, outcome)).await;
             }
             FencerOutput::DeviceDone { call, result } => {
                 let executor = self.executor.clone();
@@ -332,10 +332,10 @@ impl Router {
                     operation = %record.action,
                     "fencing of {target} ({}): {how}", record.action
                 );
-                self.step(Event::FencingEnded(record)).await;
+                self.step(Event::FencingNotice(record)).await;
             }
             FencerOutput::PoweredOff(name) => self.step(Event::PoweredOff(name)).await,
-            FencerOutput::Panic(why) => {
+            FencerOutput::SelfFence(why) => {
                 tracing::error!("this node received a request to fence itself: {why}");
                 // Exiting is not enough: the daemon would be restarted and its resources would keep
                 // running.
@@ -360,7 +360,7 @@ impl Router {
             }
             RouterRequest::Remote(reports) => self.on_remote(reports),
             RouterRequest::ShuttingDown => self.node.begin_shutdown(),
-            RouterRequest::ShutDownLocally => self.step(Event::LeaveAlone).await,
+            RouterRequest::ShutDownLocally => self.step(Event::ShutDownLocally).await,
             RouterRequest::Reload(allow) => {
                 self.reload = Some(allow);
                 self.step(Event::Reloading).await;
@@ -433,7 +433,7 @@ impl Router {
         let has_gate = (self.guard_client.lock().expect("lock is not poisoned")).has_gate();
         // A guard that is busy or restarting does not respond, but its gate stays in the kernel.
         if let Some(has_gate) = has_gate {
-            self.step(Event::Gate(has_gate)).await;
+            self.step(Event::GateStatus(has_gate)).await;
         }
     }
 
@@ -495,7 +495,7 @@ impl Router {
         if self.watchdog.poll(Mono::now(), &self.guard_client) {
             *self.shared.watchdog.lock().expect("lock is not poisoned") = self.watchdog.state();
             let (timeout_ms, disks) = (self.watchdog.armed_ms(), self.watchdog.disks());
-            self.step(Event::Watchdog(timeout_ms, disks)).await;
+            self.step(Event::WatchdogStatus(timeout_ms, disks)).await;
         }
         if !self.node.is_isolated() {
             self.watchdog.check_timeout(self.node.cib(), &self.name);

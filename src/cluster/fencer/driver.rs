@@ -53,7 +53,7 @@ pub enum FencerOutput {
     /// it does not prove that the node is down.
     PoweredOff(NodeName),
     /// This node must reset itself at once.
-    Panic(String),
+    SelfFence(String),
 }
 
 /// Handle to a running fencer, which exits when all handles are dropped.
@@ -92,7 +92,10 @@ impl Handle {
     pub async fn request(&self, request: FencerToolRequest) -> Option<Reply> {
         let (sender, receiver) = oneshot::channel();
         let ticket = self.tools.register(sender);
-        self.events.send(Event::Asked(ticket, request)).await.ok()?;
+        self.events
+            .send(Event::ToolRequest(ticket, request))
+            .await
+            .ok()?;
         receiver.await.ok()
     }
 
@@ -210,10 +213,10 @@ impl FencerDriver {
     }
 
     fn handle(&mut self, event: Event) {
-        if let Event::Features(agent, _) = &event {
+        if let Event::FeaturesRead(agent, _) = &event {
             self.reading.remove(agent);
         }
-        if let Event::Ended { run, .. } = &event {
+        if let Event::AgentExited { run, .. } = &event {
             self.kills.remove(run);
         }
         let mut effects = Vec::new();
@@ -230,7 +233,7 @@ impl FencerDriver {
 
         let mut changed = false;
         for effect in effects {
-            changed |= effect == Effect::Changed;
+            changed |= effect == Effect::HistoryChanged;
             if let Effect::Ended(record) = &effect {
                 self.record_metrics(record);
             }
@@ -274,9 +277,9 @@ impl FencerDriver {
             Effect::Done(request, op, outcome) => FencerOutput::Done(request, op, outcome),
             Effect::Ended(record) => FencerOutput::Ended(record),
             Effect::DeviceDone { call, result } => FencerOutput::DeviceDone { call, result },
-            Effect::Panic(reason) => FencerOutput::Panic(reason),
+            Effect::SelfFence(reason) => FencerOutput::SelfFence(reason),
             Effect::Reply(ticket, reply) => return self.tools.reply(ticket, reply),
-            Effect::Changed => return,
+            Effect::HistoryChanged => return,
         };
         // A closed channel means that the daemon is going down.
         let _ = self.out.send(out);
@@ -302,7 +305,7 @@ impl FencerDriver {
         };
         tokio::spawn(async move {
             let (result, output) = agent::run_until(&agent_env, &call, stop).await;
-            let _ = results.send(Event::Ended {
+            let _ = results.send(Event::AgentExited {
                 run,
                 result,
                 output,
@@ -331,7 +334,7 @@ impl FencerDriver {
                     "failed to read the metadata of fence agent {agent}: {error}"
                 );
             }
-            let _ = results.send(Event::Features(agent, features.ok()));
+            let _ = results.send(Event::FeaturesRead(agent, features.ok()));
         });
     }
 }

@@ -122,7 +122,7 @@ impl Machine {
         out.effects.extend(writes.into_iter().map(Effect::Write));
         self.reply_with_history(now, &mut out);
         if self.history.revision() != revision {
-            out.push_effect(Effect::Changed);
+            out.push_effect(Effect::HistoryChanged);
         }
         self.next_request_id = next_request_id;
         self.stepped_at = now.mono;
@@ -169,7 +169,7 @@ impl Machine {
     fn handle_event(&mut self, now: Now, event: Event, out: &mut StepOutput) {
         match event {
             Event::Command(command) => self.on_command(now, *command, out),
-            Event::Asked(ticket, request) => self.on_tool_request(now, ticket, request, out),
+            Event::ToolRequest(ticket, request) => self.on_tool_request(now, ticket, request, out),
             Event::Configured {
                 devices,
                 levels,
@@ -197,7 +197,7 @@ impl Machine {
                     self.jobs.query_power(now, target, levels);
                 }
             }
-            Event::Restarted(node) => {
+            Event::TargetRestarted(node) => {
                 self.last_fenced.remove(&node);
                 (self.operations.iter_mut())
                     .filter(|op| op.request.action.kills() && same_node(&op.request.target, &node))
@@ -214,14 +214,16 @@ impl Machine {
                 (self.operations.iter_mut()).for_each(|op| op.on_undelivered(&peer, &message));
                 self.tools.mark_peer_done(&peer);
             }
-            Event::Ended {
+            Event::AgentExited {
                 run,
                 result,
                 output,
             } => {
                 self.jobs.on_agent_exit(now, run, result, &output, out);
             }
-            Event::Features(agent, features) => self.jobs.on_features_read(now, agent, features),
+            Event::FeaturesRead(agent, features) => {
+                self.jobs.on_features_read(now, agent, features)
+            }
             Event::Written(write, is_accepted) => {
                 self.jobs.log.on_written(now.mono, &write, is_accepted);
             }
@@ -478,7 +480,7 @@ impl Machine {
                     && run.target == self.me
                     && run.action.kills()
                 {
-                    out.push_effect(Effect::Panic(format!(
+                    out.push_effect(Effect::SelfFence(format!(
                         "fenced by {} through the watchdog",
                         run.op
                     )));

@@ -257,7 +257,7 @@ impl Operation {
         self.succeed(Some(MANUAL_CONFIRMATION_DELEGATE.to_owned()));
     }
 
-    /// Handles [`super::Event::Restarted`].
+    /// Handles [`super::Event::TargetRestarted`].
     pub(super) fn on_target_restarted(&mut self) {
         self.has_target_restarted |= !self.phase.is_querying();
     }

@@ -214,7 +214,7 @@ pub enum Event {
     /// A command arrived.
     Command(Box<Command>),
     /// A tool request, answered by [`Effect::Reply`].
-    Asked(Ticket, FencerToolRequest),
+    ToolRequest(Ticket, FencerToolRequest),
     /// Devices and levels of the configuration changed.
     Configured {
         /// Devices that this node may use.
@@ -246,7 +246,7 @@ pub enum Event {
     /// is then completed. It also continues if another client is waiting for it.
     Withdraw(NodeName),
     /// A node has a new incarnation, which the operations in progress may not end.
-    Restarted(NodeName),
+    TargetRestarted(NodeName),
     /// The nodes whose run lease is still being renewed. They feed their watchdog, so watchdog
     /// fencing does not succeed for them.
     Renewing(BTreeSet<NodeName>),
@@ -257,7 +257,7 @@ pub enum Event {
     /// This message to a fencer could not be delivered.
     Undelivered(NodeName, Message),
     /// An agent run finished.
-    Ended {
+    AgentExited {
         /// The run.
         run: RunId,
         /// The exit code, or the failure.
@@ -266,7 +266,7 @@ pub enum Event {
         output: String,
     },
     /// Metadata was read, or reading it failed.
-    Features(String, Option<FenceAgentFeatures>),
+    FeaturesRead(String, Option<FenceAgentFeatures>),
     /// The log has accepted or refused an [`Effect::Write`].
     Written(LogWrite, bool),
     /// A timer expired.
@@ -276,7 +276,7 @@ pub enum Event {
 /// An output for the driver to perform or forward.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Run a fence agent. The result returns as [`Event::Ended`].
+    /// Run a fence agent. The result returns as [`Event::AgentExited`].
     Run(RunId, AgentRun),
     /// Kill a running agent whose result is no longer needed.
     Kill(RunId),
@@ -304,7 +304,7 @@ pub enum Effect {
     /// Reply to a tool.
     Reply(Ticket, Reply),
     /// The history changed.
-    Changed,
+    HistoryChanged,
     /// This node was told to fence itself.
-    Panic(String),
+    SelfFence(String),
 }

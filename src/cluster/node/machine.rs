@@ -152,7 +152,7 @@ impl Machine {
             self.shut_down_without_cluster(now, effects);
         }
         match event {
-            Event::Began => self.on_start(now, effects),
+            Event::Started => self.on_start(now, effects),
             Event::Members(members) => self.on_members_changed(now, members, effects),
             Event::Leadership(leadership, voters) => {
                 self.on_leadership_changed(now, leadership, voters, effects);
@@ -166,12 +166,12 @@ impl Machine {
                 *caught_up = Some(term).max(*caught_up);
             }
             Event::TermSeen(term) => self.on_term_seen(term, effects),
-            Event::Changed(index, cib) => {
+            Event::CibChanged(index, cib) => {
                 if index >= self.index {
                     self.on_replicated_cib(now, index, cib, effects);
                 }
             }
-            Event::Missed => {
+            Event::ChangesMissed => {
                 if now.index >= self.index {
                     self.on_replicated_cib(now, now.index, now.cib.clone(), effects);
                 }
@@ -192,8 +192,10 @@ impl Machine {
                 effects.push(Effect::Coordinator(written));
             }
             Event::Reports(reports) => self.on_reports(now, reports, effects),
-            Event::Fenced(request, outcome) => self.on_fenced(now, &request, outcome, effects),
-            Event::FencingEnded(record) => self.on_fencing_ended(now, record, effects),
+            Event::FencingResult(request, outcome) => {
+                self.on_fenced(now, &request, outcome, effects)
+            }
+            Event::FencingNotice(record) => self.on_fencing_ended(now, record, effects),
             Event::FencingHistory(history) => self.on_fencing_history(&history),
             Event::PoweredOff(name) => self.on_powered_off(now, &name, effects),
             Event::LocalResources(local) => self.on_local_resources(local),
@@ -209,14 +211,14 @@ impl Machine {
                 effects.push(Effect::Attributes(attributes::Event::Written(id, result)));
             }
             Event::Attributes(id, command) => effects.push(Effect::WriteAttributes(id, command)),
-            Event::Watchdog(timeout_ms, disks) => {
+            Event::WatchdogStatus(timeout_ms, disks) => {
                 self.lease.watchdog_ms = timeout_ms;
                 self.lease.disks = disks;
                 self.publish_expiry_policy(now, effects);
             }
-            Event::Gate(has_gate) => self.takeover.has_gate = has_gate,
+            Event::GateStatus(has_gate) => self.takeover.has_gate = has_gate,
             Event::Reloading => self.begin_reload(now, effects),
-            Event::LeaveAlone => self.shut_down_without_cluster(now, effects),
+            Event::ShutDownLocally => self.shut_down_without_cluster(now, effects),
             Event::Tick { active, busy } => self.tick(now, active, busy, effects),
         }
         self.update_authority(now, effects);
@@ -248,8 +250,8 @@ impl Machine {
         self.check_fence_devices(now);
         self.publish_expiry_policy(now, effects);
         self.update_takeover_config(now, true, effects);
-        effects.push(Effect::Configured(self.cib.clone()));
-        effects.push(Effect::Shown(self.cib.clone()));
+        effects.push(Effect::ConfigChanged(self.cib.clone()));
+        effects.push(Effect::VisibleCibChanged(self.cib.clone()));
     }
 
     fn on_members_changed(&mut self, now: &Now, members: Vec<Member>, effects: &mut Vec<Effect>) {
@@ -333,11 +335,11 @@ impl Machine {
         let changed = coordinator::Event::CibChanged { before, after };
         effects.push(Effect::Coordinator(changed));
         if config_changed {
-            effects.push(Effect::Configured(self.cib.clone()));
+            effects.push(Effect::ConfigChanged(self.cib.clone()));
             self.update_options(now);
         }
         self.apply_cib(now, config_changed, effects);
-        effects.push(Effect::Shown(self.cib.clone()));
+        effects.push(Effect::VisibleCibChanged(self.cib.clone()));
     }
 
     /// Passes on to the components what follows from the CIB and the options.
@@ -370,7 +372,7 @@ impl Machine {
         let previous = std::mem::replace(&mut self.authority, authority);
         let is_isolated = matches!(authority, CommandAuthority::Alone(_));
         if is_isolated && !matches!(previous, CommandAuthority::Alone(_)) {
-            effects.push(Effect::Abandon);
+            effects.push(Effect::QuorumLost);
             self.uses_overlay = true;
             let me = self.settings.me;
             let has_joined = convert::has_joined(&now.cib, me, self.authority_inputs.incarnation);
@@ -399,7 +401,7 @@ impl Machine {
         if !(is_isolated && seeded(Bug::AloneUntold)) {
             effects.push(Effect::Coordinator(authority_event));
         }
-        effects.push(Effect::Shown(self.cib.clone()));
+        effects.push(Effect::VisibleCibChanged(self.cib.clone()));
         let is_writer = !matches!(authority, CommandAuthority::None);
         effects.push(Effect::Attributes(attributes::Event::Writer(is_writer)));
         let mut startups = now.presence.startups.iter();
@@ -440,7 +442,7 @@ impl Machine {
         self.authority_inputs.leaving_without_cluster = true;
         // If the cluster becomes reachable again, its coordinator must not start anything on this
         // node.
-        effects.push(Effect::TakeOrders(false));
+        effects.push(Effect::AcceptCommands(false));
         if self.uses_overlay {
             let stopping = coordinator::with_all_resources_stopped(&self.cib);
             self.on_overlay_changed(now, stopping, effects);

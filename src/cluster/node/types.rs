@@ -79,7 +79,7 @@ impl Now {
 #[derive(Debug, Clone)]
 pub enum Event {
     /// The daemon has started and knows the members and the leader.
-    Began,
+    Started,
     /// The membership changed.
     Members(Vec<Member>),
     /// The leadership and the voter sets. There is normally one set. During joint consensus there
@@ -90,9 +90,9 @@ pub enum Event {
     /// The newest term known on this node.
     TermSeen(Term),
     /// The replicated CIB changed: the log index and the new CIB.
-    Changed(u64, Cib),
+    CibChanged(u64, Cib),
     /// Changes of the replicated CIB were missed.
-    Missed,
+    ChangesMissed,
     /// An effect of the lease module.
     Presence(presence::Effect),
     /// An effect of the coordinator.
@@ -102,9 +102,9 @@ pub enum Event {
     /// The reports of one executor step.
     Reports(Vec<executor::Report>),
     /// Fencing requested on this node has finished.
-    Fenced(fencer::Request, fencer::Outcome),
+    FencingResult(fencer::Request, fencer::Outcome),
     /// A fencing operation finished on any node.
-    FencingEnded(fencer::Record),
+    FencingNotice(fencer::Record),
     /// The fencing history has changed.
     FencingHistory(Arc<Vec<fencer::Record>>),
     /// A power device reports a suspected node as off.
@@ -129,14 +129,14 @@ pub enum Event {
     Attributes(attributes::WriteId, Command),
     /// This node's watchdog timeout (0 if it has none), and the shared disks on which it watches
     /// its SBD slot.
-    Watchdog(u64, Disks),
+    WatchdogStatus(u64, Disks),
     /// Whether the guard's address gate works.
-    Gate(bool),
+    GateStatus(bool),
     /// The daemon will restart once it gets [`Effect::MayReload`].
     Reloading,
     /// This node is shutting down and the cluster does not respond. The node must stop its
     /// resources itself.
-    LeaveAlone,
+    ShutDownLocally,
     /// The periodic timer expired.
     Tick {
         /// Whether any resource is or may be running here.
@@ -171,13 +171,13 @@ pub enum Effect {
     /// Notifies the remote node connections of a newer term.
     TermForRemotes(Term),
     /// Sets whether commands from other nodes are accepted.
-    TakeOrders(bool),
+    AcceptCommands(bool),
     /// Sets the given node's target incarnation, to which all later commands are addressed. `None`
     /// means that the node is down.
-    Life(NodeId, Option<u64>),
+    TargetIncarnation(NodeId, Option<u64>),
     /// A command for another member, or for a remote node connected to that member. Retried until
     /// accepted.
-    Order {
+    SendCommand {
         /// The member.
         to: NodeId,
         /// The remote node, if the command is for one.
@@ -188,17 +188,17 @@ pub enum Effect {
         command: executor::Command,
     },
     /// A command for a remote node connected to this node.
-    OrderRemote(NodeName, executor::Command),
+    SendToRemote(NodeName, executor::Command),
     /// Allow another member to shut down: all its resources have stopped.
-    Dismiss(NodeId, Term),
+    ApproveShutdown(NodeId, Term),
     /// This node may shut down.
-    MayLeave,
+    MayExit,
     /// This node's leases outlast a restart of the daemon.
     MayReload,
     /// Tell the coordinator that an action will not be executed. A node without quorum tells its
     /// own coordinator. Sent after a delay, because the coordinator may reissue the same command
     /// and must not do so in a tight loop.
-    NotDone {
+    NotExecuted {
         /// The action.
         key: TransitionKey,
         /// The reason.
@@ -212,10 +212,10 @@ pub enum Effect {
     /// Write through Raft for the attribute manager.
     WriteAttributes(attributes::WriteId, Command),
     /// Write these reports through Raft for this incarnation, retrying until they are committed.
-    Record(Option<u64>, Vec<executor::Report>),
+    WriteReports(Option<u64>, Vec<executor::Report>),
     /// This node has lost quorum: drop the reports waiting for Raft, and let other members take
     /// over its remote node connections.
-    Abandon,
+    QuorumLost,
     /// Wait until all entries from before this term are applied locally. The result returns as
     /// [`Event::CaughtUp`].
     CatchUp(Term),
@@ -226,11 +226,11 @@ pub enum Effect {
     /// replicated CIB.
     Overlay(Option<Cib>),
     /// The configuration changed.
-    Configured(Cib),
+    ConfigChanged(Cib),
     /// The CIB as this node sees it changed.
-    Shown(Cib),
+    VisibleCibChanged(Cib),
     /// A log message.
-    Say(tracing::Level, String),
+    Log(tracing::Level, String),
 }
 
 /// The lease as sent to the guard process: when the lease expires, and what the guard does on

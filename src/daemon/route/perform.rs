@@ -97,11 +97,11 @@ impl Router {
                 });
             }
             Effect::TermForRemotes(term) => self.remote_connections.forward_term(term),
-            Effect::TakeOrders(held) => {
+            Effect::AcceptCommands(held) => {
                 let accepts_commands = &self.shared.held;
                 accepts_commands.store(held, std::sync::atomic::Ordering::Release);
             }
-            Effect::Life(node, incarnation) => {
+            Effect::TargetIncarnation(node, incarnation) => {
                 self.shared.incarnations.send_modify(|incarnations| {
                     match incarnation {
                         Some(incarnation) => incarnations.insert(node, incarnation),
@@ -109,7 +109,7 @@ impl Router {
                     };
                 })
             }
-            Effect::Order {
+            Effect::SendCommand {
                 to,
                 remote,
                 term,
@@ -125,21 +125,21 @@ impl Router {
                     command,
                 );
             }
-            Effect::OrderRemote(node, command) => {
+            Effect::SendToRemote(node, command) => {
                 let key = command.key().clone();
                 if !self.remote_connections.send_command(&node, command).await {
                     let why = format!("{} has no connection to {node}", self.name);
                     self.notifier.notify_not_executed(key, why);
                 }
             }
-            Effect::Dismiss(node, term) => {
+            Effect::ApproveShutdown(node, term) => {
                 deliver::send_once(&self.peers, node, PeerRequest::Shutdown { term });
             }
-            Effect::MayLeave => {
+            Effect::MayExit => {
                 self.shared.leave.send_replace(true);
             }
             Effect::MayReload => drop(self.reload.take().map(|allow| allow.send(()))),
-            Effect::NotDone { key, why, alone } => match alone {
+            Effect::NotExecuted { key, why, alone } => match alone {
                 true => self.notifier.notify_not_executed_locally(key, why),
                 false => self.notifier.notify_not_executed(key, why),
             },
@@ -156,8 +156,8 @@ impl Router {
                 });
             }
             Effect::WriteAttributes(id, command) => self.write_attributes(id, command),
-            Effect::Record(incarnation, reports) => self.reports.write(incarnation, reports),
-            Effect::Abandon => {
+            Effect::WriteReports(incarnation, reports) => self.reports.write(incarnation, reports),
+            Effect::QuorumLost => {
                 self.reports.discard_queued();
                 self.remote_connections.disconnect_all();
             }
@@ -168,9 +168,9 @@ impl Router {
             Effect::Overlay(cib) => {
                 *self.shared.overlay.lock().expect("lock is not poisoned") = cib;
             }
-            Effect::Configured(cib) => self.alerts.set_config(cib),
-            Effect::Shown(cib) => self.send_cib_to_attributes(cib).await,
-            Effect::Say(level, text) => self.log(level, &text),
+            Effect::ConfigChanged(cib) => self.alerts.set_config(cib),
+            Effect::VisibleCibChanged(cib) => self.send_cib_to_attributes(cib).await,
+            Effect::Log(level, text) => self.log(level, &text),
         }
     }
 

@@ -55,24 +55,28 @@ impl World {
             Effect::Fencer(event) => self.step_fencer(n, event),
             Effect::Presence(event) => self.step_presence(n, event),
             Effect::Attributes(event) => self.step_attributes(n, event),
-            Effect::Shown(cib) => self.step_attributes(n, crate::attributes::Event::Cib(cib)),
+            Effect::VisibleCibChanged(cib) => {
+                self.step_attributes(n, crate::attributes::Event::Cib(cib))
+            }
             Effect::Guard(lease) => self.tell_guard(n, GuardMessage::Lease(lease)),
             Effect::StopPlan(plan, rules) => self.set_stop_plan(n, &plan, rules),
-            Effect::TakeOrders(accepts) => {
+            Effect::AcceptCommands(accepts) => {
                 self.nodes[n].daemon.accepts_commands = accepts;
                 self.nodes[n].daemon.has_held_lease |= accepts;
             }
-            Effect::Life(id, Some(incarnation)) => {
+            Effect::TargetIncarnation(id, Some(incarnation)) => {
                 self.nodes[n].daemon.incarnations.insert(id, incarnation);
             }
-            Effect::Life(id, None) => drop(self.nodes[n].daemon.incarnations.remove(&id)),
-            Effect::Order {
+            Effect::TargetIncarnation(id, None) => {
+                self.nodes[n].daemon.incarnations.remove(&id);
+            }
+            Effect::SendCommand {
                 to,
                 remote,
                 term,
                 command,
             } => self.send_command(n, (to, remote.is_some()), term, command),
-            Effect::OrderRemote(_, command) => {
+            Effect::SendToRemote(_, command) => {
                 let key = command.key().clone();
                 if !self.send_to_remote(n, ToRemote::Execute(Box::new(command))) {
                     self.schedule_not_run_notice(n, key, "no connection".into(), false);
@@ -82,12 +86,16 @@ impl World {
             Effect::WriteAttributes(id, command) => {
                 self.write(n, command, None, Waiter::Attributes(id));
             }
-            Effect::NotDone { key, why, alone } => self.schedule_not_run_notice(n, key, why, alone),
+            Effect::NotExecuted { key, why, alone } => {
+                self.schedule_not_run_notice(n, key, why, alone)
+            }
             Effect::Write(id, term, command) => {
                 self.write(n, command, term, Waiter::Coordinator(id));
             }
-            Effect::Record(incarnation, reports) => self.queue_reports(n, incarnation, reports),
-            Effect::Abandon => {
+            Effect::WriteReports(incarnation, reports) => {
+                self.queue_reports(n, incarnation, reports)
+            }
+            Effect::QuorumLost => {
                 self.discard_pending_reports(n);
                 self.abandon_remote(n);
             }
@@ -106,12 +114,14 @@ impl World {
                     None
                 });
             }
-            Effect::Say(_, text) => self.trace(format_args!("{} logs: {text}", n + 1)),
-            Effect::Dismiss(to, term) => self.send(n, node_index(to), NetMessage::Dismissal(term)),
+            Effect::Log(_, text) => self.trace(format_args!("{} logs: {text}", n + 1)),
+            Effect::ApproveShutdown(to, term) => {
+                self.send(n, node_index(to), NetMessage::Dismissal(term))
+            }
             Effect::MayReload => self.on_reload_allowed(n),
-            Effect::MayLeave => self.nodes[n].daemon.may_leave = true,
+            Effect::MayExit => self.nodes[n].daemon.may_leave = true,
             // The simulation has no tools that read the overlay, and no alerts.
-            Effect::Overlay(_) | Effect::Configured(_) => {}
+            Effect::Overlay(_) | Effect::ConfigChanged(_) => {}
         }
     }
 
@@ -123,14 +133,14 @@ impl World {
                     self.check_report(n, report);
                 }
             }
-            Event::Fenced(request, outcome)
+            Event::FencingResult(request, outcome)
                 if outcome.result.is_ok()
                     && request.action.kills()
                     && two_node::raft_fencing_result(request, outcome).is_none() =>
             {
                 self.record_death_notice(n, &request.target);
             }
-            Event::Fenced(request, _) => self.record_fencing_failure(n, &request.target),
+            Event::FencingResult(request, _) => self.record_fencing_failure(n, &request.target),
             _ => {}
         }
     }
@@ -153,15 +163,17 @@ impl World {
             Effect::Executor(executor::Event::Command(command)) => {
                 self.record_command(n, n, command)
             }
-            Effect::Order {
+            Effect::SendCommand {
                 remote: Some(_),
                 command,
                 ..
             }
-            | Effect::OrderRemote(_, command) => {
+            | Effect::SendToRemote(_, command) => {
                 self.record_command(n, self.nodes.len() - 1, command)
             }
-            Effect::Order { to, command, .. } => self.record_command(n, node_index(*to), command),
+            Effect::SendCommand { to, command, .. } => {
+                self.record_command(n, node_index(*to), command)
+            }
             Effect::Fencer(fencer::Event::Command(command)) => {
                 let fencer::Command::Fence(request) = &**command else {
                     return;
@@ -380,7 +392,7 @@ impl World {
                     self.schedule_daemon_event(
                         n,
                         1,
-                        DaemonEvent::Fencer(fencer::Event::Features(agent, Some(features))),
+                        DaemonEvent::Fencer(fencer::Event::FeaturesRead(agent, Some(features))),
                     );
                 }
                 Effect::Send(name, message) => {
@@ -409,7 +421,7 @@ impl World {
                     self.schedule_daemon_event(
                         n,
                         0,
-                        DaemonEvent::Node(Event::Fenced(request, outcome)),
+                        DaemonEvent::Node(Event::FencingResult(request, outcome)),
                     );
                 }
                 Effect::DeviceDone { call, result } => {
@@ -423,16 +435,16 @@ impl World {
                     self.schedule_daemon_event(
                         n,
                         0,
-                        DaemonEvent::Node(Event::FencingEnded(record)),
+                        DaemonEvent::Node(Event::FencingNotice(record)),
                     );
                 }
                 Effect::PoweredOff(name) => {
                     self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::PoweredOff(name)))
                 }
-                Effect::Changed => self.nodes[n].daemon.is_fencing_history_changed = true,
+                Effect::HistoryChanged => self.nodes[n].daemon.is_fencing_history_changed = true,
                 Effect::Kill(run) => self.kill_fence_agent(n, run),
                 Effect::Reply(..) => {}
-                Effect::Panic(_) => {
+                Effect::SelfFence(_) => {
                     self.check_needless_fencing(n, "is told to reset itself");
                     self.power_off(n, "self-fencing");
                 }

@@ -133,7 +133,7 @@ impl World {
         if let Some(position) = runs.iter().position(|it| *it == run) {
             runs.remove(position);
             let output = String::new();
-            let event = fencer::Event::Ended {
+            let event = fencer::Event::AgentExited {
                 run,
                 result,
                 output,

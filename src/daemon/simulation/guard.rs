@@ -101,7 +101,7 @@ impl World {
         let disks = disks.and_then(|disks| fenceable_disks(&disks, WATCHDOG_TIMEOUT_MS).ok());
         let disks = disks.unwrap_or(Disks::NONE);
         if guard.reported.replace(disks) != Some(disks) {
-            self.step_node(n, Event::Watchdog(WATCHDOG_TIMEOUT_MS, disks));
+            self.step_node(n, Event::WatchdogStatus(WATCHDOG_TIMEOUT_MS, disks));
         }
     }
 

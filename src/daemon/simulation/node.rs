@@ -319,7 +319,7 @@ impl World {
         crate::coordinator::use_lifecycle(&mut self.nodes[n].daemon.coordinator);
         self.members_changed(n);
         self.poll_watchdog(n);
-        self.step_node(n, Event::Began);
+        self.step_node(n, Event::Started);
     }
 
     /// Schedules the start of a daemon at a random time within `ms`, but after at least 100 ms.
@@ -478,7 +478,7 @@ impl World {
         self.step_node(n, Event::Tick { active, busy });
         self.poll_watchdog(n);
         if self.workload.address_lease_ms.is_some() {
-            self.step_node(n, Event::Gate(true));
+            self.step_node(n, Event::GateStatus(true));
         }
         self.tick_remote_connection(n);
         self.continue_shutdown(n);

@@ -223,14 +223,14 @@ impl World {
         while let Some(change) = (self.nodes[n].replica.as_mut()).and_then(|it| it.next_change()) {
             let Ok(change) = change else {
                 self.members_changed(n);
-                self.step_node(n, Event::Missed);
+                self.step_node(n, Event::ChangesMissed);
                 continue;
             };
             self.check_change(n, &change);
             if change.members_changed {
                 self.members_changed(n);
             }
-            self.step_node(n, Event::Changed(change.index, change.after.clone()));
+            self.step_node(n, Event::CibChanged(change.index, change.after.clone()));
         }
         let state = &self.nodes[n].view.state;
         if state.index > self.checks.log.newest.index {

@@ -67,7 +67,7 @@ impl World {
             let progress = ShutdownProgress::new(mono, SHUTDOWN_TIMEOUT, !is_recorded);
             *shutdown = Shutdown::Stopping(progress, UnmanagedCache::default());
             if !is_recorded {
-                self.step_node(n, Event::LeaveAlone);
+                self.step_node(n, Event::ShutDownLocally);
             }
         }
     }
@@ -113,7 +113,7 @@ impl World {
                     ShutdownStep::Wait => {}
                     ShutdownStep::DiscardApproval => daemon.may_leave = false,
                     ShutdownStep::RepeatRequest => self.write_shutdown_request(n),
-                    ShutdownStep::StopLocally => self.step_node(n, Event::LeaveAlone),
+                    ShutdownStep::StopLocally => self.step_node(n, Event::ShutDownLocally),
                     ShutdownStep::Exit(outcome) => {
                         let stops_locally = progress.stops_locally;
                         self.finish_shutdown(n, outcome, stops_locally);

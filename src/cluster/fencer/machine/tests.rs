@@ -109,7 +109,7 @@ impl Network {
                     Effect::Send(to, message) => self.lost.push((node.clone(), to, message)),
                     Effect::ReadFeatures(agent) => {
                         let features = Some(self.features.clone());
-                        todo.push_back((node.clone(), Event::Features(agent, features)));
+                        todo.push_back((node.clone(), Event::FeaturesRead(agent, features)));
                     }
                     Effect::Run(run, call) => {
                         let target = call.input.iter().find(|(name, _)| name == "nodename");
@@ -136,11 +136,11 @@ impl Network {
                         self.log.push(format!("{node}: kill"));
                     }
                     Effect::PoweredOff(target) => self.log.push(format!("{node}: {target} is off")),
-                    Effect::Panic(_) => self.log.push(format!("{node}: panic")),
+                    Effect::SelfFence(_) => self.log.push(format!("{node}: panic")),
                     Effect::Reply(ticket, reply) => {
                         self.log.push(format!("{node}: tool {ticket} {reply:?}"));
                     }
-                    Effect::Ended(_) | Effect::Changed => {}
+                    Effect::Ended(_) | Effect::HistoryChanged => {}
                 }
             }
         }
@@ -192,7 +192,7 @@ impl Network {
 
     fn finish_run_with(&mut self, result: Result<i32, Failure>, output: &str) {
         let (node, run, _) = self.runs.remove(0);
-        let event = Event::Ended {
+        let event = Event::AgentExited {
             run,
             result,
             output: output.to_owned(),
@@ -619,7 +619,7 @@ fn poison_pill_on_lost_disk_proves_nothing() {
         );
         net.send_event("h1", configured(later_slot));
         net.log.clear();
-        let ended = Event::Ended {
+        let ended = Event::AgentExited {
             run,
             result: Ok(0),
             output: String::new(),
@@ -728,7 +728,7 @@ fn new_peer_receives_history_and_cleanup_reaches_all_nodes() {
     net.log();
     net.send_event(
         "h3",
-        Event::Asked(7, FencerToolRequest::Cleanup(Some("h3".into()))),
+        Event::ToolRequest(7, FencerToolRequest::Cleanup(Some("h3".into()))),
     );
     assert_eq!(net.log(), "h3: tool 7 Done");
     for machine in net.nodes.values() {
@@ -741,7 +741,7 @@ fn answers_tool_queries_for_devices_levels_and_history() {
     let mut net = Network::new(&["h1", "h2"]);
     let manual_device = crate::fencer::device::example("g", &[("pcmk_host_list", "h2 h9")]);
     let tool_request = |net: &mut Network, query| {
-        net.send_event("h1", Event::Asked(1, query));
+        net.send_event("h1", Event::ToolRequest(1, query));
         net.log()
     };
     let second = 1_000;

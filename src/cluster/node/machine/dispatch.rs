@@ -23,7 +23,7 @@ impl Machine {
             let text = format!(
                 "discarded a coordinator effect produced before the coordinator's authority changed: {effect:?}"
             );
-            effects.push(Effect::Say(tracing::Level::DEBUG, text));
+            effects.push(Effect::Log(tracing::Level::DEBUG, text));
             return;
         }
         match effect {
@@ -34,7 +34,7 @@ impl Machine {
             // effects. If the incarnation came directly from the failure detector, it could
             // overtake queued commands that were meant for the previous incarnation.
             CoordinatorEffect::Life(node, incarnation) => {
-                effects.push(Effect::Life(node, incarnation))
+                effects.push(Effect::TargetIncarnation(node, incarnation))
             }
             CoordinatorEffect::Order(node, action_command) => {
                 self.dispatch_graph_action(node, &action_command, effects)
@@ -77,9 +77,9 @@ impl Machine {
             CoordinatorEffect::Settled { transition } => {
                 let text =
                     format!("nothing to do after transition {transition}: the cluster is stable");
-                effects.push(Effect::Say(tracing::Level::INFO, text));
+                effects.push(Effect::Log(tracing::Level::INFO, text));
             }
-            CoordinatorEffect::Say(text) => effects.push(Effect::Say(tracing::Level::INFO, text)),
+            CoordinatorEffect::Say(text) => effects.push(Effect::Log(tracing::Level::INFO, text)),
             CoordinatorEffect::Plan { .. } | CoordinatorEffect::Walked { .. } => {}
         }
     }
@@ -93,7 +93,7 @@ impl Machine {
         let Some(command) = convert::executor_command(action_command) else {
             let key = &action_command.action.key;
             let text = format!("action {key} cannot be run by an executor");
-            effects.push(Effect::Say(tracing::Level::ERROR, text));
+            effects.push(Effect::Log(tracing::Level::ERROR, text));
             return;
         };
         match (&action_command.action.router, &action_command.action.node) {
@@ -118,8 +118,8 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         match request {
-            NodeLevelAction::Shutdown if node == self.settings.me => effects.push(Effect::MayLeave),
-            NodeLevelAction::Shutdown => effects.push(Effect::Dismiss(node, self.term())),
+            NodeLevelAction::Shutdown if node == self.settings.me => effects.push(Effect::MayExit),
+            NodeLevelAction::Shutdown => effects.push(Effect::ApproveShutdown(node, self.term())),
             request => {
                 if let Some(command) = convert::node_action_command(self.term(), key, request) {
                     self.send_command(node, self.term(), command, effects);
@@ -139,7 +139,7 @@ impl Machine {
             Effect::Executor(executor::Event::Command(Box::new(command)))
         } else {
             let remote = None;
-            Effect::Order {
+            Effect::SendCommand {
                 to,
                 remote,
                 term,
@@ -158,9 +158,9 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         effects.push(if host == self.settings.me {
-            Effect::OrderRemote(node, command)
+            Effect::SendToRemote(node, command)
         } else {
-            Effect::Order {
+            Effect::SendCommand {
                 to: host,
                 remote: Some(node),
                 term,
@@ -211,8 +211,8 @@ impl Machine {
         }
         for (key, reason) in reports::rejected_actions(&reports) {
             let text = format!("action was not executed: {reason}");
-            effects.push(Effect::Say(tracing::Level::INFO, text));
-            effects.push(Effect::NotDone {
+            effects.push(Effect::Log(tracing::Level::INFO, text));
+            effects.push(Effect::NotExecuted {
                 key: key.clone(),
                 why: format!("{reason} on {}", self.settings.name),
                 alone: self.uses_overlay,
@@ -220,7 +220,10 @@ impl Machine {
         }
         if !self.uses_overlay {
             self.note_claims(&reports);
-            effects.push(Effect::Record(self.authority_inputs.incarnation, reports));
+            effects.push(Effect::WriteReports(
+                self.authority_inputs.incarnation,
+                reports,
+            ));
             return;
         }
         let mut waiting = reports.into();
@@ -233,7 +236,7 @@ impl Machine {
             let written = self.write_overlay(now, &command, effects);
             if let Err(reason) = &written {
                 let text = format!("failed to record an operation result: {reason}");
-                effects.push(Effect::Say(tracing::Level::ERROR, text));
+                effects.push(Effect::Log(tracing::Level::ERROR, text));
             }
             let confirmations = batch.confirmations(written.is_ok());
             effects.extend(confirmations.map(Effect::Executor));

@@ -38,7 +38,7 @@ impl Machine {
         effect: presence::Effect,
         effects: &mut Vec<Effect>,
     ) {
-        let log = |level, text: &str| Effect::Say(level, text.to_owned());
+        let log = |level, text: &str| Effect::Log(level, text.to_owned());
         match effect {
             presence::Effect::LeaseHeld(until, incarnation) => {
                 self.authority_inputs.held = Some(true);
@@ -52,7 +52,7 @@ impl Machine {
                 let lease = executor::Event::Lease(self.lease.until);
                 effects.push(Effect::Executor(lease));
                 let accepts_commands = !self.authority_inputs.leaving_without_cluster;
-                effects.push(Effect::TakeOrders(accepts_commands));
+                effects.push(Effect::AcceptCommands(accepts_commands));
                 effects.push(log(tracing::Level::INFO, "this node now holds a run lease"));
             }
             presence::Effect::LeaseLost(at) => {
@@ -62,7 +62,7 @@ impl Machine {
                 // deadline, at which the guard would kill the resources and this daemon with them.
                 let deadline_ms = self.settings.timing.stop_deadline_ms * 4 / 5;
                 self.lease.kill_at = (at < self.lease.until).then(|| at.plus(deadline_ms));
-                effects.push(Effect::TakeOrders(false));
+                effects.push(Effect::AcceptCommands(false));
                 effects.push(Effect::Fencer(fencer::Event::LeaseLost));
                 effects.push(log(
                     tracing::Level::WARN,
@@ -121,11 +121,11 @@ impl Machine {
             self.lease.kill_at = None;
             let reason =
                 "the deadline for stopping resources is near: killing those that still run";
-            effects.push(Effect::Say(tracing::Level::ERROR, reason.into()));
+            effects.push(Effect::Log(tracing::Level::ERROR, reason.into()));
             effects.push(Effect::Executor(executor::Event::KillAll));
         }
         if self.authority_inputs.leaving_without_cluster && !active && !busy {
-            effects.push(Effect::MayLeave);
+            effects.push(Effect::MayExit);
         }
         if now.presence.longest_lease_ms > self.fencing.longest_lease_ms {
             self.fencing.longest_lease_ms = now.presence.longest_lease_ms;

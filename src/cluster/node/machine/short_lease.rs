@@ -64,7 +64,7 @@ fn warn_of_expiry(action: &str, addresses: &[RscId]) -> Effect {
         "the short lease for independent IP addresses has expired: {action} {}",
         names.join(", ")
     );
-    Effect::Say(Level::WARN, text)
+    Effect::Log(Level::WARN, text)
 }
 
 impl Machine {
@@ -108,7 +108,7 @@ impl Machine {
             ),
         };
         effects.extend([
-            Effect::Say(Level::WARN, text.into()),
+            Effect::Log(Level::WARN, text.into()),
             Effect::Executor(event),
         ]);
     }

@@ -58,7 +58,7 @@ impl Node {
         };
         let members = vec![member(1, true), member(2, true), member(3, false)];
         node.step(Event::Members(members));
-        node.step(Event::Began);
+        node.step(Event::Started);
         node
     }
 
@@ -146,16 +146,16 @@ fn describe(effect: &Effect) -> Option<String> {
         Effect::Presence(event) => format!("presence: {event:?}"),
         Effect::Guard(Lease { until, keep, .. }) => format!("guard: {until} {keep}"),
         Effect::Write(id, term, _) => format!("write {} in {term:?}", id.0),
-        Effect::Record(incarnation, reports) => {
+        Effect::WriteReports(incarnation, reports) => {
             format!("record {} of {incarnation:?}", reports.len())
         }
         Effect::Attributes(_)
         | Effect::TermForRemotes(_)
         | Effect::Overlay(_)
-        | Effect::Configured(_)
-        | Effect::Shown(_)
+        | Effect::ConfigChanged(_)
+        | Effect::VisibleCibChanged(_)
         | Effect::StopPlan(..)
-        | Effect::Say(..) => return None,
+        | Effect::Log(..) => return None,
         other => format!("{other:?}"),
     })
 }
@@ -173,7 +173,7 @@ fn the_guard_knows_a_lease_before_anything_starts_under_it() {
     let expected = [
         "guard: 2000 false",
         "executor: Lease(Mono(2000))",
-        "TakeOrders(true)",
+        "AcceptCommands(true)",
     ];
     assert_eq!(emitted, expected);
 }
@@ -182,7 +182,7 @@ fn the_guard_knows_a_lease_before_anything_starts_under_it() {
 fn guard_gets_expiry_policy_before_leader_and_only_once() {
     let mut node = Node::new().with_lease();
     let freeze = r#"<nvpair id="q" name="no-quorum-policy" value="freeze"/>"#;
-    let emitted = node.effects_of(Event::Changed(11, cib(freeze)));
+    let emitted = node.effects_of(Event::CibChanged(11, cib(freeze)));
     assert!(position_of(&emitted, "guard") < position_of(&emitted, "presence: Pledge"));
     let tick = Event::Tick {
         active: false,
@@ -200,13 +200,13 @@ fn guard_gets_expiry_policy_before_leader_and_only_once() {
 #[test]
 fn watchdog_fencing_is_disabled_in_two_node_mode() {
     let mut node = Node::new();
-    let emitted = node.effects_of(Event::Began);
+    let emitted = node.effects_of(Event::Started);
     assert!(
         emitted.contains(&"fencer: 1 watchdogs".into()),
         "{emitted:?}"
     );
     node.now.two_node = Some(TwoNodePhase::Together);
-    let emitted = node.effects_of(Event::Began);
+    let emitted = node.effects_of(Event::Started);
     assert!(
         emitted.contains(&"fencer: 0 watchdogs".into()),
         "{emitted:?}"
@@ -255,10 +255,10 @@ fn newer_term_is_forwarded_immediately_and_once() {
 #[test]
 fn shutdown_without_cluster_stops_resources_first() {
     let mut node = Node::new().with_lease();
-    let emitted = node.effects_of(Event::LeaveAlone);
+    let emitted = node.effects_of(Event::ShutDownLocally);
     let expected = [
-        "TakeOrders(false)",
-        "Abandon",
+        "AcceptCommands(false)",
+        "QuorumLost",
         "executor: Alone",
         "executor: Interrupt([])",
         "coordinator: Alone(Term(0))",
@@ -267,13 +267,16 @@ fn shutdown_without_cluster_stops_resources_first() {
     let text = node.machine.cib().root().to_string();
     assert!(text.contains("stop-all-resources"), "{text}");
     let tick = |active, busy| Event::Tick { active, busy };
-    let may_leave = "MayLeave".to_owned();
+    let may_leave = "MayExit".to_owned();
     assert!(!node.effects_of(tick(true, false)).contains(&may_leave));
     assert!(!node.effects_of(tick(false, true)).contains(&may_leave));
     assert!(node.effects_of(tick(false, false)).contains(&may_leave));
     let held = presence::Effect::LeaseHeld(Mono(3_000), 8);
     let emitted = node.effects_of(Event::Presence(held));
-    assert!(emitted.contains(&"TakeOrders(false)".into()), "{emitted:?}");
+    assert!(
+        emitted.contains(&"AcceptCommands(false)".into()),
+        "{emitted:?}"
+    );
 }
 
 /// With `freeze`, the resources would run forever and block the daemon's shutdown.
@@ -286,7 +289,7 @@ fn shutdown_after_quorum_loss_also_stops_resources() {
         text.contains("stop-all-resources")
     };
     assert!(!stops(&node));
-    let emitted = node.effects_of(Event::LeaveAlone);
+    let emitted = node.effects_of(Event::ShutDownLocally);
     position_of(&emitted, "coordinator: CIB");
     assert!(stops(&node));
 }
@@ -330,9 +333,9 @@ fn node_without_quorum_uses_overlay_until_it_rejoins() {
     let mut node = Node::new().into_leader();
     let emitted = node.expire_lease();
     let expected = [
-        "TakeOrders(false)",
+        "AcceptCommands(false)",
         "fencer: LeaseLost",
-        "Abandon",
+        "QuorumLost",
         "executor: Alone",
         "executor: Interrupt([])",
         "coordinator: Alone(Term(4))",
@@ -342,7 +345,7 @@ fn node_without_quorum_uses_overlay_until_it_rejoins() {
     assert!(node.machine.is_isolated() && without_quorum(&node));
     // Replicated changes are applied only after rejoining.
     node.now.index = 12;
-    assert!(node.effects_of(Event::Changed(12, cib(""))).is_empty());
+    assert!(node.effects_of(Event::CibChanged(12, cib(""))).is_empty());
     let node = node.with_lease();
     assert!(!node.machine.is_isolated() && !without_quorum(&node));
 }
@@ -363,7 +366,7 @@ fn unexecuted_action_is_reported_with_and_without_quorum() {
     node.expire_lease();
     let emitted = node.effects_of(refused());
     assert_eq!(emitted.len(), 1);
-    assert!(emitted[0].starts_with("NotDone") && emitted[0].ends_with("alone: true }"));
+    assert!(emitted[0].starts_with("NotExecuted") && emitted[0].ends_with("alone: true }"));
 }
 
 #[test]
@@ -444,7 +447,7 @@ fn lease_expiry_policy_follows_a_date_rule() {
     let window = r#"</cluster_property_set><cluster_property_set id="window"><rule id="r">
         <date_expression id="d" operation="in_range" start="2030-01-01" end="2030-01-02"/></rule>
         <nvpair id="m" name="maintenance-mode" value="true"/>"#;
-    node.step(Event::Changed(11, cib(window)));
+    node.step(Event::CibChanged(11, cib(window)));
     let start_s = 1_893_456_000;
     let stops = [-1, 1, 90_000].map(|offset_s| {
         node.now.wall_s = start_s + offset_s;
@@ -468,7 +471,7 @@ fn shutdown_notice_does_not_release_an_unmanaged_resource() {
         root.child_or_new("status")
             .child_or_new("ownership")
             .push(owner);
-        node.step(Event::Changed(11, Cib::new(root)));
+        node.step(Event::CibChanged(11, Cib::new(root)));
         node.now.two_node = Some(TwoNodePhase::Alone);
         node.now.lost_peer = Some(PeerLoss {
             number: 1,
@@ -529,7 +532,7 @@ fn two_node_mode_keeps_resources_running_while_fencing_is_disabled() {
     node.now.two_node = Some(TwoNodePhase::Together);
     node.now.presence.may_keep = true;
     node.now.cib = cib(r#"<nvpair id="f" name="fencing-enabled" value="false"/>"#);
-    node.step(Event::Changed(11, node.now.cib.clone()));
+    node.step(Event::CibChanged(11, node.now.cib.clone()));
     assert!(!node.machine.options.fencing_enabled());
     let declared = node.machine.lease.published_policy.expect("a policy");
     assert!(!declared.lets_go, "the leader must not rely on the lease");

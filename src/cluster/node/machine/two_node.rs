@@ -104,7 +104,7 @@ impl Machine {
         if std::mem::replace(&mut self.two_node.peer_restarts, count) != count
             && let Some(member) = self.members.iter().find(|m| m.id == peer)
         {
-            effects.push(Effect::Fencer(fencer::Event::Restarted(
+            effects.push(Effect::Fencer(fencer::Event::TargetRestarted(
                 member.name.clone(),
             )));
         }

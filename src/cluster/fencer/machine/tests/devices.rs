@@ -45,7 +45,7 @@ fn registering_a_level_again_appends_its_devices() {
             index: 1,
             devices: vec![device.into()],
         };
-        net.send_event("h1", Event::Asked(1, FencerToolRequest::Level(level)));
+        net.send_event("h1", Event::ToolRequest(1, FencerToolRequest::Level(level)));
     }
     net.log();
     net.fence("h1", "h2", Action::Off);
@@ -69,14 +69,14 @@ fn a_device_is_not_used_before_its_metadata_is_read() {
     let machine = net.nodes.get_mut("h1").expect("a node");
     machine.step(
         now,
-        Event::Asked(1, FencerToolRequest::Register(device)),
+        Event::ToolRequest(1, FencerToolRequest::Register(device)),
         &mut Vec::new(),
     );
     net.fence("h1", "h2", Action::Reboot);
     assert_eq!(net.log(), "");
     net.send_event(
         "h1",
-        Event::Features("fence_x".into(), Some(net.features.clone())),
+        Event::FeaturesRead("fence_x".into(), Some(net.features.clone())),
     );
     assert_eq!(net.log(), "h1: f off h2");
 }

@@ -44,7 +44,7 @@ fn request_after_the_targets_restart_does_not_share_an_earlier_success() {
         net.configure(&["h1"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
         net.fence_unresponsive(Action::Off);
         assert_eq!(net.log(), "h1: f off h3");
-        net.send_event("h1", Event::Restarted(node.into()));
+        net.send_event("h1", Event::TargetRestarted(node.into()));
         net.fence_unresponsive(Action::Off);
         net.finish_run(0);
         net.log()
@@ -467,7 +467,7 @@ fn fencing_by_an_operator_counts_in_two_node_mode() {
             net.finish_run(0);
         }
         if restarts {
-            net.send_event("h1", Event::Restarted("h3".into()));
+            net.send_event("h1", Event::TargetRestarted("h3".into()));
         }
         net.advance_to(net.ms + gap_ms);
         net.log();
@@ -504,7 +504,7 @@ fn peer_that_boots_faster_than_the_device_acts_gets_time_to_return() {
         ..request("h3")
     };
     net.fence_with("h1", request.clone());
-    net.send_event("h1", Event::Restarted("h3".into()));
+    net.send_event("h1", Event::TargetRestarted("h3".into()));
     net.advance_to(6_000);
     net.finish_run(0);
     // An agent that started between two requests could do so in the peer's turn.
