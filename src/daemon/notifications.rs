@@ -78,6 +78,25 @@ fn write_if_changed(path: &Path, text: &str) {
     }
 }
 
+/// The alert agents, and what they were last told.
+pub(super) struct Alerter {
+    pub(super) driver: crate::alerts::driver::Handle,
+    /// Alert agents run only on nodes that can run resources. // rules/cluster §17.2
+    pub(super) runs_resources: bool,
+    /// Whether each node is a member; `None` before the first check.
+    members: Option<BTreeMap<String, bool>>,
+}
+
+impl Alerter {
+    pub(super) fn new(driver: crate::alerts::driver::Handle, runs_resources: bool) -> Self {
+        Self {
+            driver,
+            runs_resources,
+            members: None,
+        }
+    }
+}
+
 impl Router {
     /// Passes this node's view of the CIB to the attribute manager.
     pub(super) async fn send_cib_to_attributes(&mut self, cib: Cib) {
@@ -126,12 +145,10 @@ impl Router {
         });
     }
 
-    /// Queues an alert. Alert agents run only on nodes that can run resources.
-    /// // rules/cluster §17.2
     fn alert(&self, node: NodeName, kind: AlertKind) {
-        if self.runs_resources {
+        if self.alerts.runs_resources {
             let at = Moment::now();
-            self.alerts.notify(AlertEvent {
+            self.alerts.driver.notify(AlertEvent {
                 at,
                 node,
                 what: kind,
@@ -145,7 +162,7 @@ impl Router {
         let states = NodeState::all(cib);
         let is_member = |s: &NodeState| s.in_ccm.unwrap_or(0) > 0;
         let now = states.iter().map(|s| (s.id.clone(), is_member(s)));
-        let before = self.alerted_members.replace(now.collect());
+        let before = self.alerts.members.replace(now.collect());
         let Some(before) = before.filter(|_| self.node.held().is_some()) else {
             return;
         };

@@ -2,6 +2,7 @@
 //! and performs the resulting effects in order before taking the next event.
 
 mod cluster_link;
+mod guard_link;
 mod guard_upgrade;
 mod inherited;
 mod perform;
@@ -16,14 +17,11 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::deliver::CoordinatorNotifier;
 use super::event_metrics::EventCounter;
-use super::guard::{CachedWatchdogStatus, GuardClient};
 use super::notifications;
 use super::remote::RemoteConnections;
 use super::result_writer;
 use super::shared::{RouterRequest, SharedState};
-use crate::alerts;
 use crate::attributes;
-use crate::cib::config::options;
 use crate::clock::{self, Mono, wall_s};
 use crate::coordinator;
 use crate::executor;
@@ -34,13 +32,12 @@ use crate::raft::{Change, ChangeStream, Raft, TwoNodeRequest};
 use crate::rpc::Peers;
 use crate::terms::{NodeId, NodeName, Term};
 
-pub(super) use guard_upgrade::GuardUpgrade;
+pub(super) use guard_link::GuardLink;
 
 /// The state of the main loop.
 pub(super) struct Router {
     pub(super) me: NodeId,
     pub(super) name: NodeName,
-    pub(super) runs_resources: bool,
     /// The node state machine.
     pub(super) node: node::Machine,
     pub(super) raft: Raft,
@@ -48,47 +45,27 @@ pub(super) struct Router {
     pub(super) presence: presence::Handle,
     /// Time without a heartbeat after which the failure detector suspects a peer.
     pub(super) suspect_ms: u64,
-    /// The log position of the voter set last sent to the failure detector.
-    pub(super) announced_voters: presence::VoterConfigId,
-    /// The applied term last sent to the failure detector.
-    pub(super) announced_applied_term: Term,
+    pub(super) announced: Announced,
     pub(super) coordinator: coordinator::Handle,
     pub(super) executor: executor::driver::Handle,
     pub(super) fencer: fencer::driver::Handle,
     pub(super) attributes: attributes::driver::Handle,
-    pub(super) alerts: alerts::driver::Handle,
+    pub(super) alerts: notifications::Alerter,
     /// Connections to remote nodes.
     pub(super) remote_connections: RemoteConnections,
-    /// Node membership as last reported to alert agents; `None` before the first check.
-    pub(super) alerted_members: Option<BTreeMap<String, bool>>,
     pub(super) reports: result_writer::ResultWriter,
     pub(super) notifier: CoordinatorNotifier,
     pub(super) router_requests: mpsc::UnboundedSender<RouterRequest>,
     /// The highest Raft term that this node has seen.
     pub(super) highest_term: Arc<AtomicU64>,
     pub(super) shared: Arc<SharedState>,
-    pub(super) guard_client: Arc<std::sync::Mutex<GuardClient>>,
+    pub(super) guard: GuardLink,
     /// Rewrites the file from which clients read the member list.
     pub(super) write_member_list: notifications::MemberListWriter,
-    /// Callback that starts a new guard. `new_guard_at` holds the time of the last call.
-    pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
-    pub(super) new_guard_at: Mono,
-    pub(super) guard_probe: crate::guard::GuardProbe,
-    pub(super) guard_upgrade: GuardUpgrade,
-    /// The file in which the guard process publishes the expiry time of the short lease. The short
-    /// lease covers independent IP addresses.
-    pub(super) lease_file: Option<std::path::PathBuf>,
-    /// The fencing history last sent to the state machine.
-    pub(super) fencing_history: Arc<Vec<fencer::Record>>,
     /// Loop iteration counter, watched by the supervisor.
     pub(super) steps: Arc<AtomicU64>,
     /// When to check next for permanently lost voters.
     pub(super) voter_check_at: Mono,
-    /// The watchdog of this node.
-    pub(super) watchdog: CachedWatchdogStatus,
-    /// When to ask the guard next whether its address gate works; `None` if no resource has a
-    /// short lease.
-    pub(super) gate_check_at: Option<Mono>,
     pub(super) incidents: crate::incidents::IncidentRecorder,
     /// Notifies the reload handler that the daemon may restart.
     pub(super) reload: Option<oneshot::Sender<()>>,
@@ -96,11 +73,19 @@ pub(super) struct Router {
     pub(super) event_counter: EventCounter,
 }
 
+/// What the loop polls, as last passed on.
+#[derive(Default)]
+pub(super) struct Announced {
+    /// The log position of the failure detector's voter set.
+    voters: presence::VoterConfigId,
+    /// The failure detector's applied term.
+    applied_term: Term,
+    /// The state machine's fencing history.
+    fencing_history: Arc<Vec<fencer::Record>>,
+}
+
 /// How long a node that hears only from the leader remembers its contact with a former leader.
 const FORMER_LEADER_CONTACT_MS: u64 = 30_000;
-
-/// Interval between checks of the address gate and of the addresses that the guard has removed.
-const GATE_CHECK_INTERVAL_MS: u64 = 500;
 
 /// The channels on which the loop receives input.
 pub(super) struct Inbox {
@@ -245,7 +230,7 @@ impl Router {
     async fn members_changed(&mut self) {
         let members = self.raft.local().members.clone();
         if let Some(own) = members.get(&self.me) {
-            self.runs_resources = own.role.runs_resources();
+            self.alerts.runs_resources = own.role.runs_resources();
         }
         let addresses = |m: &crate::raft::Member| {
             let addresses = m.addresses.iter().copied();
@@ -274,8 +259,8 @@ impl Router {
         // Announce the voter set's log position only after the state machine has received the set.
         // Otherwise the node would advertise a newer set than it uses, and could keep running on
         // leases from former voters.
-        self.announced_voters = presence::VoterConfigId { term, index };
-        let event = presence::Event::Roll(self.announced_voters);
+        self.announced.voters = presence::VoterConfigId { term, index };
+        let event = presence::Event::Roll(self.announced.voters);
         self.presence.send(event).await;
     }
 
@@ -339,10 +324,7 @@ impl Router {
                 tracing::error!("this node received a request to fence itself: {why}");
                 // Exiting is not enough: the daemon would be restarted and its resources would keep
                 // running.
-                self.guard_client
-                    .lock()
-                    .expect("lock is not poisoned")
-                    .reset();
+                self.guard.client().reset();
                 // If the guard is down, the lease must expire: the next guard then kills this daemon
                 // and stops all resources.
                 tokio::time::sleep(Duration::from_secs(20)).await;
@@ -388,11 +370,11 @@ impl Router {
         let applied_term = self.raft.applied_term();
         // The voter set can change without a leader change.
         let (_, (term, index)) = self.raft.voters_with_log_id();
-        if self.announced_voters != (presence::VoterConfigId { term, index }) {
+        if self.announced.voters != (presence::VoterConfigId { term, index }) {
             self.leadership_changed().await;
         }
-        if applied_term > self.announced_applied_term {
-            self.announced_applied_term = applied_term;
+        if applied_term > self.announced.applied_term {
+            self.announced.applied_term = applied_term;
             let event = presence::Event::TermApplied(applied_term);
             self.presence.send(event).await;
         }
@@ -403,8 +385,8 @@ impl Router {
             self.step(Event::LocalResources(local)).await;
         }
         let history = self.fencer.history();
-        if !Arc::ptr_eq(&history, &self.fencing_history) {
-            self.fencing_history = Arc::clone(&history);
+        if !Arc::ptr_eq(&history, &self.announced.fencing_history) {
+            self.announced.fencing_history = Arc::clone(&history);
             self.step(Event::FencingHistory(history)).await;
         }
         let busy = busy || self.coordinator.status().busy;
@@ -414,38 +396,9 @@ impl Router {
             self.step(Event::PeerReturned).await;
         }
         self.check_voter_replacement(Mono::now());
-        let lease = (self.guard_client.lock().expect("lock is not poisoned")).last_lease();
-        self.guard_probe.tick(lease);
+        self.guard.probe();
         self.poll_watchdog().await;
         self.poll_gate().await;
-    }
-
-    async fn poll_gate(&mut self) {
-        let now = Mono::now();
-        if self.gate_check_at.is_none_or(|at| now < at) {
-            return;
-        }
-        self.gate_check_at = Some(now.plus(GATE_CHECK_INTERVAL_MS));
-        self.stop_removed_addresses().await;
-        if options::value(self.node.cib(), "address-lease").is_none() {
-            return;
-        }
-        let has_gate = (self.guard_client.lock().expect("lock is not poisoned")).has_gate();
-        // A guard that is busy or restarting does not respond, but its gate stays in the kernel.
-        if let Some(has_gate) = has_gate {
-            self.step(Event::GateStatus(has_gate)).await;
-        }
-    }
-
-    /// A guard that was stalled or restarted removes addresses whose lease this daemon has kept.
-    /// Recording their stop makes the cluster start them again, whether or not they have a monitor.
-    async fn stop_removed_addresses(&self) {
-        let mut removed =
-            (self.guard_client.lock().expect("lock is not poisoned")).removed_addresses();
-        removed.retain(|rsc| self.executor.status().active.contains(rsc));
-        if !removed.is_empty() {
-            self.executor.send(executor::Event::StopNow(removed)).await;
-        }
     }
 
     /// Records when each peer was last heard from. The voters hear from all nodes.
@@ -487,18 +440,6 @@ impl Router {
         }
         if let Some(leader) = leadership.leader {
             last_contact.insert(leader, self.raft.last_leader_contact());
-        }
-    }
-
-    /// Polls the watchdog status, which is part of this node's lease-expiry policy.
-    async fn poll_watchdog(&mut self) {
-        if self.watchdog.poll(Mono::now(), &self.guard_client) {
-            *self.shared.watchdog.lock().expect("lock is not poisoned") = self.watchdog.state();
-            let (timeout_ms, disks) = (self.watchdog.armed_ms(), self.watchdog.disks());
-            self.step(Event::WatchdogStatus(timeout_ms, disks)).await;
-        }
-        if !self.node.is_isolated() {
-            self.watchdog.check_timeout(self.node.cib(), &self.name);
         }
     }
 }

@@ -1,8 +1,6 @@
 //! Replaces a guard that still runs the binary from before an upgrade, once the executor has probed
 //! all guarded resources.
 
-use std::path::PathBuf;
-
 use super::Router;
 use crate::cib::Cib;
 use crate::clock::{self, Mono, wall_s};
@@ -14,10 +12,8 @@ const IDLE_MS: u64 = 2_000;
 
 /// The progress of the replacement. Each guard is checked, because a waiting guard of an earlier
 /// release can get the lock before a new one, or after it.
-#[derive(Debug)]
-pub(crate) struct GuardUpgrade {
-    /// The binary that a new guard runs.
-    program: PathBuf,
+#[derive(Debug, Default)]
+pub(super) struct GuardUpgrade {
     /// Start of the current idle period. The node is idle while it is a member and runs no
     /// operations other than recurring monitors.
     idle_since: Option<Mono>,
@@ -25,38 +21,26 @@ pub(crate) struct GuardUpgrade {
     checked_pid: Option<i32>,
 }
 
-impl GuardUpgrade {
-    pub(crate) fn new(program: PathBuf) -> Self {
-        Self {
-            program,
-            idle_since: None,
-            checked_pid: None,
-        }
-    }
-}
-
 impl Router {
     pub(super) fn upgrade_guard(&mut self, is_busy: bool) {
-        let upgrade = &mut self.guard_upgrade;
-        let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
-        let pid = guard_client().guard_pid();
-        if pid.is_none() || pid == upgrade.checked_pid {
+        let pid = self.guard.client().guard_pid();
+        if pid.is_none() || pid == self.guard.upgrade.checked_pid {
             return;
         }
         let (now, view) = (Mono::now(), self.presence.snapshot());
         let incarnation = Some(view.incarnation).filter(|_| view.held);
         if is_busy || !node::convert::has_joined(self.node.cib(), self.me, incarnation) {
-            upgrade.idle_since = None;
+            self.guard.upgrade.idle_since = None;
             return;
         }
-        if now.since(*upgrade.idle_since.get_or_insert(now)) < IDLE_MS {
+        if now.since(*self.guard.upgrade.idle_since.get_or_insert(now)) < IDLE_MS {
             return;
         }
-        upgrade.idle_since = None;
+        self.guard.upgrade.idle_since = None;
         // If the binary was replaced again, no new guard would match this daemon.
-        let is_outdated = guard_client().is_outdated();
-        if !(is_outdated && guard_client().runs_other_than(&upgrade.program)) {
-            upgrade.checked_pid = pid;
+        let is_outdated = self.guard.client().is_outdated();
+        if !(is_outdated && self.guard.client().runs_other_than(&self.guard.program)) {
+            self.guard.upgrade.checked_pid = pid;
             return;
         }
         // A guard without a journal is the only record of what runs here until the probes end,
@@ -65,10 +49,9 @@ impl Router {
             return;
         }
         tracing::info!("replacing the guard, which runs an earlier binary");
-        self.new_guard_at = now;
-        (self.new_guard)();
-        if guard_client().request_exit() {
-            upgrade.checked_pid = pid;
+        self.guard.spawn();
+        if self.guard.client().request_exit() {
+            self.guard.upgrade.checked_pid = pid;
         }
     }
 }

@@ -10,7 +10,11 @@ use crate::xml::Element;
 impl Router {
     /// Call this before the node accepts commands.
     pub(super) fn inherit_resources(&self) {
-        let dir = self.lease_file.as_deref().and_then(|file| file.parent());
+        let dir = self
+            .guard
+            .lease_file
+            .as_deref()
+            .and_then(|file| file.parent());
         let calls = dir.and_then(Journal::stop_calls).unwrap_or_default();
         let running = calls.into_iter().map(|it| (it.rsc, (it.agent, it.params)));
         let names = operation_parameter_names(&self.raft.local().cib);

@@ -1,28 +1,26 @@
 //! Performs the effects of the node state machine by passing them to local components, Raft or
 //! peers.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use systole_admin::analysis::incidents::{Incident, IncidentKind};
 
 use super::Router;
+use crate::cib::Command;
 use crate::clock::{Mono, wall_ms};
+use crate::coordinator::WriteId;
 use crate::deliver;
 use crate::executor;
 use crate::fencer;
-use crate::node::{Effect, Lease};
+use crate::node::Effect;
 use crate::raft::ClientWrite;
 use crate::result_writer::write_and_apply;
 use crate::rpc::PeerRequest;
 use crate::shared::RouterRequest;
-use crate::terms::{NodeName, RscId, Term};
+use crate::terms::{NodeName, Term};
 
 /// Delay between a new leader's attempts to catch up on earlier writes.
 const CATCH_UP_RETRY_DELAY: Duration = Duration::from_millis(100);
-
-/// Minimum interval between attempts to start a guard, in milliseconds.
-const GUARD_RESPAWN_INTERVAL_MS: u64 = 2_000;
 
 impl Router {
     /// Keeps a suspension for the status while it lasts, and records it when it ends.
@@ -66,25 +64,8 @@ impl Router {
             Effect::Fencer(event) => self.fencer.send(event).await,
             Effect::Presence(event) => self.presence.send(event).await,
             Effect::Attributes(event) => self.attributes.send(event).await,
-            Effect::Guard(lease) => self.send_lease_to_guard(lease),
-            Effect::StopPlan(plan, rules) => {
-                let short = (plan.iter()).filter(|(_, it)| it.undertaking.short_lease_ms.is_some());
-                let addresses: BTreeSet<RscId> = short.map(|(id, _)| id.clone()).collect();
-                self.gate_check_at =
-                    (!addresses.is_empty()).then(|| self.gate_check_at.unwrap_or_default());
-                if let Some(file) = self.lease_file.clone() {
-                    self.executor
-                        .local_resources()
-                        .set_short_leases(addresses, file);
-                }
-                let mut guard = self.guard_client.lock().expect("lock is not poisoned");
-                guard.set_awaiting_device(rules.resources_awaiting_device());
-                guard.send_stop_plan(plan);
-                drop(guard);
-                self.executor
-                    .set_managed_resources(rules.managed_resources());
-                self.reports.set_rules(rules);
-            }
+            Effect::Guard(lease) => self.guard.send_lease(lease),
+            Effect::StopPlan(plan, rules) => self.apply_stop_plan(plan, rules),
             Effect::LossTimeout(ms) => self
                 .raft
                 .set_loss_timeout(std::time::Duration::from_millis(ms)),
@@ -143,18 +124,7 @@ impl Router {
                 true => self.notifier.notify_not_executed_locally(key, why),
                 false => self.notifier.notify_not_executed(key, why),
             },
-            Effect::Write(id, term, command) => {
-                let (raft, router_requests) = (self.raft.clone(), self.router_requests.clone());
-                tokio::spawn(async move {
-                    let (client, seq) = raft.next_write();
-                    let write = ClientWrite {
-                        term,
-                        ..ClientWrite::cib(client, seq, command)
-                    };
-                    let result = write_and_apply(&raft, write).await;
-                    let _ = router_requests.send(RouterRequest::Written(id, result));
-                });
-            }
+            Effect::Write(id, term, command) => self.write(id, term, command),
             Effect::WriteAttributes(id, command) => self.write_attributes(id, command),
             Effect::WriteReports(incarnation, reports) => self.reports.write(incarnation, reports),
             Effect::QuorumLost => {
@@ -168,10 +138,23 @@ impl Router {
             Effect::Overlay(cib) => {
                 *self.shared.overlay.lock().expect("lock is not poisoned") = cib;
             }
-            Effect::ConfigChanged(cib) => self.alerts.set_config(cib),
+            Effect::ConfigChanged(cib) => self.alerts.driver.set_config(cib),
             Effect::VisibleCibChanged(cib) => self.send_cib_to_attributes(cib).await,
             Effect::Log(level, text) => self.log(level, &text),
         }
+    }
+
+    fn write(&self, id: WriteId, term: Option<Term>, command: Command) {
+        let (raft, router_requests) = (self.raft.clone(), self.router_requests.clone());
+        tokio::spawn(async move {
+            let (client, seq) = raft.next_write();
+            let write = ClientWrite {
+                term,
+                ..ClientWrite::cib(client, seq, command)
+            };
+            let result = write_and_apply(&raft, write).await;
+            let _ = router_requests.send(RouterRequest::Written(id, result));
+        });
     }
 
     /// Logs a message of a state machine. The Raft term goes only to the journal, because tests and
@@ -183,25 +166,6 @@ impl Router {
             tracing::Level::WARN => tracing::warn!(_term = term, "{text}"),
             tracing::Level::INFO => tracing::info!(_term = term, "{text}"),
             _ => tracing::debug!(_term = term, "{text}"),
-        }
-    }
-
-    fn send_lease_to_guard(&mut self, lease: Lease) {
-        let now = Mono::now();
-        let sent = self
-            .guard_client
-            .lock()
-            .expect("lock is not poisoned")
-            .lease(lease);
-        if let Err(e) = sent
-            && now.since(self.new_guard_at) > GUARD_RESPAWN_INTERVAL_MS
-        {
-            tracing::warn!(
-                error = %e,
-                "lost the connection to this node's guard; starting a new guard: {e}"
-            );
-            self.new_guard_at = now;
-            (self.new_guard)();
         }
     }
 
