@@ -319,27 +319,36 @@ impl Service {
             AdminRequest::TwoNode { on: true } => self.enable_two_node_mode(common).await?,
             _ => common.await,
         };
-        match (common, request) {
-            (Some(AdminResponse::Status(mut status)), _) => {
+        match common {
+            Some(AdminResponse::Status(mut status)) => {
                 self.add_to_status(&mut status);
                 Ok(AdminResponse::Status(status))
             }
-            (Some(response), _) => Ok(response),
-            (None, AdminRequest::Shutdown) => {
+            Some(response) => Ok(response),
+            None => self.handle_daemon_request(caller, grant, request).await,
+        }
+    }
+
+    /// Handles a request that needs more than Raft.
+    async fn handle_daemon_request(
+        &self,
+        caller: Caller,
+        grant: AccessGrant,
+        request: AdminRequest,
+    ) -> Result<AdminResponse, Failure> {
+        match request {
+            AdminRequest::Shutdown => {
                 self.shutdown_handle.stop();
                 Ok(AdminResponse::Done)
             }
-            (None, AdminRequest::Cleanup { rsc, node, refresh }) => {
+            AdminRequest::Cleanup { rsc, node, refresh } => {
                 self.cleanup(rsc.as_deref(), node.as_deref(), refresh).await
             }
-            (
-                None,
-                AdminRequest::Fence {
+            AdminRequest::Fence {
                     node,
                     action,
                     timeout_ms,
-                },
-            ) => {
+                } => {
                 let request = fencer::Request {
                     term: None,
                     target: self.resolve_fence_target(&node)?,
@@ -356,36 +365,34 @@ impl Service {
                     .map_err(|why| (CrmExit::ERROR, why.to_string()))?;
                 Ok(AdminResponse::Done)
             }
-            (None, AdminRequest::Confirm { node }) => {
+            AdminRequest::Confirm { node } => {
                 self.confirm_down(&node, caller.user).await?;
                 Ok(AdminResponse::Done)
             }
-            (None, AdminRequest::Explain { object, .. }) => Err((
+            AdminRequest::Explain { object, .. } => Err((
                 CrmExit::USAGE,
                 format!("`crm explain {object}` runs the policy engine in the client; the daemon does \
                      not handle it"),
             )),
-            (None, AdminRequest::Call(name, body)) if name == rpc::WEB_SESSION_CALL => {
+            AdminRequest::Call(name, body) if name == rpc::WEB_SESSION_CALL => {
                 self.handle_web_session(&caller, body).await
             }
-            (None, AdminRequest::Call(name, body)) if name == rpc::CLUSTER_CALL => {
+            AdminRequest::Call(name, body) if name == rpc::CLUSTER_CALL => {
                 self.handle_cluster_call(&caller.user, body).await
             }
-            (None, AdminRequest::Call(name, body)) if name == rpc::READINESS_CALL => {
+            AdminRequest::Call(name, body) if name == rpc::READINESS_CALL => {
                 let request = serde_json::from_value(body);
                 let request = request.map_err(|error| (CrmExit::USAGE, error.to_string()))?;
                 let response = readiness::broadcast(self, &request).await;
                 Ok(AdminResponse::Json(serde_json::json!(response)))
             }
-            (None, AdminRequest::Call(name, body)) => {
+            AdminRequest::Call(name, body) => {
                 let call = AdminCall::read(&name, body);
                 let call = call.map_err(|error| (CrmExit::USAGE, error.to_string()))?;
                 self.handle_client_call(caller, grant, call).await
             }
-            (
-                None,
-                AdminRequest::Subscribe
-                // These are handled above.
+            AdminRequest::Subscribe
+                // These are handled by `handle_request`.
                 | AdminRequest::Query { .. }
                 | AdminRequest::Write { .. }
                 | AdminRequest::Try { .. }
@@ -400,8 +407,7 @@ impl Service {
                 | AdminRequest::StepDown { .. }
                 | AdminRequest::Log { .. }
                 | AdminRequest::Show { .. }
-                | AdminRequest::About { .. },
-            ) => Err((CrmExit::USAGE, "this request requires a stream".into())),
+                | AdminRequest::About { .. } => Err((CrmExit::USAGE, "this request requires a stream".into())),
         }
     }
 

@@ -444,37 +444,42 @@ impl GracefulShutdown<'_> {
             }
             let _ = tokio::time::timeout(POLL_INTERVAL, released.changed()).await;
         };
-        match outcome {
-            ShutdownOutcome::Incomplete => {
-                let snapshot = self.snapshot(&progress, false, &mut unmanaged);
-                let left = BTreeSet::from_iter([snapshot.active, snapshot.unprobed].concat());
-                tracing::error!(
-                    "shutdown timed out after {} s with resources still active: {}; this node's \
+        if outcome == ShutdownOutcome::Incomplete {
+            let snapshot = self.snapshot(&progress, false, &mut unmanaged);
+            let left = BTreeSet::from_iter([snapshot.active, snapshot.unprobed].concat());
+            tracing::error!(
+                "shutdown timed out after {} s with resources still active: {}; this node's \
                      guard stops them when its lease expires",
-                    Mono::now().since(started_at) / 1000,
-                    Vec::from_iter(left).join(", ")
-                );
-            }
-            // If the cluster allowed the exit, the cluster has already marked the node as expected
-            // down. A node that exits on its own must mark itself as expected down, or it would be
-            // fenced.
-            ShutdownOutcome::Clean
-                if is_recorded && !*released.borrow() && !progress.stops_locally =>
-            {
-                if !record::exit(self.raft, &identity).await {
-                    tracing::warn!("failed to record this node's clean shutdown in the CIB");
-                    return self.unrecorded_outcome();
-                }
-            }
-            // Without a lease, the approval came from this node's own coordinator.
-            ShutdownOutcome::Clean
-                if progress.stops_locally || !self.shared.held.load(Ordering::Acquire) =>
-            {
+                Mono::now().since(started_at) / 1000,
+                Vec::from_iter(left).join(", ")
+            );
+            return outcome;
+        }
+        let is_approved = *released.borrow();
+        self.conclude(&identity, &progress, is_recorded && !is_approved)
+            .await
+    }
+
+    /// Returns the outcome once nothing is left to stop.
+    async fn conclude(
+        &self,
+        identity: &NodeIdentity,
+        progress: &ShutdownProgress,
+        awaits_approval: bool,
+    ) -> ShutdownOutcome {
+        // If the cluster allowed the exit, the cluster has already marked the node as expected
+        // down. A node that exits on its own must mark itself as expected down, or it would be
+        // fenced.
+        if awaits_approval && !progress.stops_locally {
+            if !record::exit(self.raft, identity).await {
+                tracing::warn!("failed to record this node's clean shutdown in the CIB");
                 return self.unrecorded_outcome();
             }
-            ShutdownOutcome::Clean => {}
+        } else if progress.stops_locally || !self.shared.held.load(Ordering::Acquire) {
+            // Without a lease, the approval came from this node's own coordinator.
+            return self.unrecorded_outcome();
         }
-        outcome
+        ShutdownOutcome::Clean
     }
 
     /// Returns the outcome of a shutdown that the other nodes will take for a loss.

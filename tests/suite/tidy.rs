@@ -388,6 +388,34 @@ fn files_stay_short() {
     assert_none(complaints);
 }
 
+/// A function ends at the first line that closes a brace at its own indentation, as rustfmt puts it.
+#[test]
+fn daemon_functions_stay_short() {
+    const LONGEST_FUNCTION: usize = 100;
+    let start =
+        regex::Regex::new(r"^( *)(pub(\(.*?\))? )?(const |async )*fn (\w+).*[^;}]$").unwrap();
+    let (mut complaints, mut count) = (Vec::new(), 0);
+    for source in sources().iter().filter(|it| it.name.starts_with("daemon/")) {
+        let lines: Vec<&str> = source.text.lines().collect();
+        for (at, line) in lines.iter().enumerate() {
+            let Some(found) = start.captures(line) else {
+                continue;
+            };
+            let end = format!("{}}}", &found[1]);
+            let length = 1 + lines[at..].iter().take_while(|it| **it != end).count();
+            count += 1;
+            if length > LONGEST_FUNCTION {
+                let (file, name) = (&source.name, &found[5]);
+                complaints.push(format!(
+                    "src/{file}: `{name}` has {length} lines, more than {LONGEST_FUNCTION}"
+                ));
+            }
+        }
+    }
+    assert!(count > 500, "only {count} functions were found");
+    assert_none(complaints);
+}
+
 /// Code that syncs a file before renaming it must sync the directory too, or a power cut may bring
 /// the old file back.
 #[test]

@@ -66,23 +66,9 @@ pub(super) fn serve(
     mut gate: Option<Gate>,
     stop: impl Fn(GuardJob) -> bool,
 ) -> std::io::Result<()> {
-    let _ = std::fs::remove_file(socket);
-    let listener = UnixListener::bind(socket)?;
-    listener.set_nonblocking(true)?;
+    let listener = listen(socket)?;
     let mut state = GuardState::new(Mono::now());
-    let mut journal = journal.and_then(|dir| {
-        let opened = Journal::open(dir, &mut state, Mono::now());
-        opened
-            .inspect_err(|e| {
-                tracing::warn!(
-                    path = %dir.display(),
-                    error = %e,
-                    "failed to open the guard's journal in {}; continuing without it: {e}",
-                    dir.display()
-                )
-            })
-            .ok()
-    });
+    let mut journal = journal.and_then(|dir| open_journal(dir, &mut state));
     if watchdog.is_some() {
         lock_memory();
     }
@@ -100,16 +86,13 @@ pub(super) fn serve(
             watchdog.process_disk_polls(now);
         }
         let wakeup_fd = watchdog.as_ref().and_then(Watchdog::wakeup_fd);
+        let mut receive = |daemons: &mut Vec<_>, state: &mut _, watchdog: Option<&mut _>| {
+            let journal = journal.as_mut();
+            process_messages(daemons, state, watchdog, journal, gate_status, &settings)
+        };
         match state.decide(now) {
             GuardDecision::Wait(until) => {
-                let keepalive_at = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
-                let keepalive_at =
-                    keepalive_at.filter(|_| may_feed(&state, watchdog.as_ref(), now));
-                let gate_at = gate.as_ref().and_then(|gate| gate.next_wake(now));
-                let until = keepalive_at
-                    .into_iter()
-                    .chain(gate_at)
-                    .fold(until, Mono::min);
+                let until = next_wake(&state, watchdog.as_ref(), gate.as_ref(), now, until);
                 wait_for_input(&listener, &daemons, wakeup_fd, until.since(now).max(1));
             }
             GuardDecision::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_nowayout) => {
@@ -122,27 +105,14 @@ pub(super) fn serve(
             }
             decision @ (GuardDecision::Act | GuardDecision::RemoveAddresses) => {
                 // A message that has just arrived may change the decision.
-                if process_messages(
-                    &mut daemons,
-                    &mut state,
-                    watchdog.as_mut(),
-                    journal.as_mut(),
-                    gate_status,
-                    &settings,
-                ) {
+                if receive(&mut daemons, &mut state, watchdog.as_mut()) {
                     break true;
                 }
                 if state.decide(Mono::now()) != decision {
                     continue;
                 }
                 if decision == GuardDecision::RemoveAddresses {
-                    let job = GuardJob {
-                        tasks: state.take_address_tasks(),
-                        replaces_daemon: false,
-                    };
-                    if stop(job) {
-                        state.on_addresses_removed();
-                    }
+                    remove_addresses(&mut state, &stop);
                     continue;
                 }
                 // Close the listener, so that a new daemon has to wait for the next guard. Do not
@@ -161,23 +131,8 @@ pub(super) fn serve(
         if let Some(watchdog) = watchdog.as_mut().filter(|_| may_send_keepalive) {
             watchdog.feed_if_due(now);
         }
-        while let Ok((stream, _)) = listener.accept() {
-            if stream.set_nonblocking(true).is_ok() {
-                daemons.push(DaemonConnection {
-                    stream,
-                    buffer: Vec::new(),
-                    open: true,
-                });
-            }
-        }
-        if process_messages(
-            &mut daemons,
-            &mut state,
-            watchdog.as_mut(),
-            journal.as_mut(),
-            gate_status,
-            &settings,
-        ) {
+        accept_daemons(&listener, &mut daemons);
+        if receive(&mut daemons, &mut state, watchdog.as_mut()) {
             match &mut watchdog {
                 Some(watchdog) if watchdog.is_nowayout() => watchdog.record_clean_shutdown(),
                 _ => break true,
@@ -194,6 +149,78 @@ pub(super) fn serve(
         // Other nodes still rely on the gate. The next guard takes it over with the journal.
         (journal, gate) = (None, None);
     }
+    exit(lock, socket, watchdog, journal, gate, stopped)
+}
+
+fn listen(socket: &Path) -> std::io::Result<UnixListener> {
+    let _ = std::fs::remove_file(socket);
+    let listener = UnixListener::bind(socket)?;
+    listener.set_nonblocking(true)?;
+    Ok(listener)
+}
+
+fn open_journal(dir: &Path, state: &mut GuardState) -> Option<Journal> {
+    let opened = Journal::open(dir, state, Mono::now());
+    opened
+        .inspect_err(|e| {
+            tracing::warn!(
+                path = %dir.display(),
+                error = %e,
+                "failed to open the guard's journal in {}; continuing without it: {e}",
+                dir.display()
+            )
+        })
+        .ok()
+}
+
+fn accept_daemons(listener: &UnixListener, daemons: &mut Vec<DaemonConnection>) {
+    while let Ok((stream, _)) = listener.accept() {
+        if stream.set_nonblocking(true).is_ok() {
+            daemons.push(DaemonConnection {
+                stream,
+                buffer: Vec::new(),
+                open: true,
+            });
+        }
+    }
+}
+
+/// Returns the earliest of `until`, the next keepalive and the gate's next timer.
+fn next_wake(
+    state: &GuardState,
+    watchdog: Option<&Watchdog>,
+    gate: Option<&Gate>,
+    now: Mono,
+    until: Mono,
+) -> Mono {
+    let keepalive_at = watchdog.and_then(Watchdog::next_keepalive_at);
+    let keepalive_at = keepalive_at.filter(|_| may_feed(state, watchdog, now));
+    let gate_at = gate.and_then(|gate| gate.next_wake(now));
+    keepalive_at
+        .into_iter()
+        .chain(gate_at)
+        .fold(until, Mono::min)
+}
+
+fn remove_addresses(state: &mut GuardState, stop: impl Fn(GuardJob) -> bool) {
+    let job = GuardJob {
+        tasks: state.take_address_tasks(),
+        replaces_daemon: false,
+    };
+    if stop(job) {
+        state.on_addresses_removed();
+    }
+}
+
+/// Releases what the guard holds. `stopped` tells whether all resources have stopped.
+fn exit(
+    lock: std::fs::File,
+    socket: &Path,
+    watchdog: Option<Watchdog>,
+    mut journal: Option<Journal>,
+    gate: Option<Gate>,
+    stopped: bool,
+) -> std::io::Result<()> {
     journal.iter_mut().for_each(Journal::remove);
     disarm_or_hang(watchdog, stopped)?;
     let _ = std::fs::remove_file(socket);

@@ -17,6 +17,7 @@ use super::sandbox::{self, Sandbox};
 use crate::cib::Cib;
 use crate::executor::agent::{AgentEnvironment, metadata};
 use crate::executor::{Invocation, driver};
+use crate::fencer::Device;
 use crate::raft::Member;
 use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, Standard};
 use crate::xml::Element;
@@ -179,11 +180,7 @@ impl Inspection {
             faults.extend(earlier.iter().filter(applies).cloned());
             return faults;
         }
-        let stop = async || {
-            while !is_cancelled() {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
+        let stop = async || await_cancellation(is_cancelled).await;
         let sandbox = Sandbox::new(&self.agent_env, cib);
         let (mut offers, mut results) = (BTreeMap::new(), BTreeMap::new());
         for it in resources.iter().take_while(|_| !is_cancelled()) {
@@ -206,6 +203,17 @@ impl Inspection {
         faults
             .iter_mut()
             .for_each(|it| it.discount(known.iter().map(|it| &it.1)));
+        faults.extend(self.test_devices(&devices, is_cancelled).await);
+        faults
+    }
+
+    async fn test_devices(
+        &self,
+        devices: &[(Device, NodeName)],
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Vec<Fault> {
+        let stop = async || await_cancellation(is_cancelled).await;
+        let mut faults = Vec::new();
         let mut fence_env = agent_env::fence_environment(&self.agent_env);
         let only_validates =
             matches!(self.scope, Scope::Change { contacts_devices, .. } if !contacts_devices);
@@ -342,5 +350,11 @@ impl Inspection {
             .into_iter()
             .filter(|(name, value)| masker.hides(name, value));
         mask_values(text, &secrets.map(|(_, value)| value).collect::<Vec<_>>())
+    }
+}
+
+async fn await_cancellation(is_cancelled: &dyn Fn() -> bool) {
+    while !is_cancelled() {
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -124,19 +124,7 @@ impl World {
                 self.exit_daemon(n, DaemonExit::Killed);
                 "process: killed"
             }
-            Fault::Pause | Fault::Freeze => {
-                let until = (self.now + duration_ms).min(self.faults.to);
-                let node = &mut self.nodes[n];
-                node.paused_until = node.paused_until.max(until);
-                node.healthy_since = Some(node.paused_until);
-                // Without fencing, nothing can protect the services of a machine that hangs.
-                if matches!(fault, Fault::Pause) || !self.scenario.fencing || !node.up {
-                    return "process: paused";
-                }
-                node.guard.frozen_until = node.paused_until;
-                self.checks.burst.disturb(n);
-                "node: hangs"
-            }
+            Fault::Pause | Fault::Freeze => self.suspend(fault, n, duration_ms),
             Fault::Compaction => {
                 let leads = |m: &usize| self.nodes[*m].view.leadership.mine && self.nodes[*m].up;
                 let leader = (0..self.nodes.len()).find(leads).unwrap_or(n);
@@ -160,35 +148,8 @@ impl World {
                 }
                 "node: power-off of many"
             }
-            Fault::Partition => {
-                let side = 1 + self.random_below((1 << self.nodes.len().min(63)) - 2);
-                let in_partition = |m: usize| side >> (m % 63) & 1 == 1;
-                let all = (0..self.nodes.len())
-                    .flat_map(|n| self.other_nodes(n).into_iter().map(move |m| (n, m)));
-                let cut = all
-                    .filter(|(n, m)| in_partition(*n) != in_partition(*m))
-                    .collect();
-                self.cut_links(cut, duration_ms);
-                "network: partition"
-            }
-            Fault::Leave if self.can_run_command(n) && !self.scenario.two_node => {
-                // The node is cut off, so its graceful shutdown request gets no response. The
-                // network may have recovered by the time the node shuts down on its own.
-                self.inject_fault(Fault::CutSymmetric, n, duration_ms);
-                self.shut_down(n);
-                "node: leaves alone"
-            }
-            Fault::CutSymmetric | Fault::Leave => {
-                let others = self.other_nodes(n).into_iter();
-                self.cut_links(others.flat_map(|m| [(n, m), (m, n)]).collect(), duration_ms);
-                "network: symmetric cut"
-            }
-            Fault::CutAsymmetric => {
-                let inward = self.random_below(2) == 0;
-                let cut = self.other_nodes(n).into_iter();
-                let cut = cut.map(|m| if inward { (m, n) } else { (n, m) }).collect();
-                self.cut_links(cut, duration_ms);
-                "network: asymmetric cut"
+            Fault::Partition | Fault::Leave | Fault::CutSymmetric | Fault::CutAsymmetric => {
+                self.cut_network(fault, n, duration_ms)
             }
             Fault::Loss => {
                 self.faults.loss = 5 + self.random_below(25);
@@ -247,6 +208,56 @@ impl World {
                 self.faults.failing_agents = true;
                 self.start_ongoing_fault(duration_ms, OngoingFault::Failures);
                 "agent: failures"
+            }
+        }
+    }
+
+    fn suspend(&mut self, fault: Fault, n: usize, duration_ms: u64) -> &'static str {
+        let until = (self.now + duration_ms).min(self.faults.to);
+        let node = &mut self.nodes[n];
+        node.paused_until = node.paused_until.max(until);
+        node.healthy_since = Some(node.paused_until);
+        // Without fencing, nothing can protect the services of a machine that hangs.
+        if matches!(fault, Fault::Pause) || !self.scenario.fencing || !node.up {
+            return "process: paused";
+        }
+        node.guard.frozen_until = node.paused_until;
+        self.checks.burst.disturb(n);
+        "node: hangs"
+    }
+
+    /// Cuts links in the fault's pattern; by default, all of one node's.
+    fn cut_network(&mut self, fault: Fault, n: usize, duration_ms: u64) -> &'static str {
+        match fault {
+            Fault::Partition => {
+                let side = 1 + self.random_below((1 << self.nodes.len().min(63)) - 2);
+                let in_partition = |m: usize| side >> (m % 63) & 1 == 1;
+                let all = (0..self.nodes.len())
+                    .flat_map(|n| self.other_nodes(n).into_iter().map(move |m| (n, m)));
+                let cut = all
+                    .filter(|(n, m)| in_partition(*n) != in_partition(*m))
+                    .collect();
+                self.cut_links(cut, duration_ms);
+                "network: partition"
+            }
+            Fault::Leave if self.can_run_command(n) && !self.scenario.two_node => {
+                // The node is cut off, so its graceful shutdown request gets no response. The
+                // network may have recovered by the time the node shuts down on its own.
+                self.inject_fault(Fault::CutSymmetric, n, duration_ms);
+                self.shut_down(n);
+                "node: leaves alone"
+            }
+            Fault::CutAsymmetric => {
+                let inward = self.random_below(2) == 0;
+                let cut = self.other_nodes(n).into_iter();
+                let cut = cut.map(|m| if inward { (m, n) } else { (n, m) }).collect();
+                self.cut_links(cut, duration_ms);
+                "network: asymmetric cut"
+            }
+            _ => {
+                let others = self.other_nodes(n).into_iter();
+                self.cut_links(others.flat_map(|m| [(n, m), (m, n)]).collect(), duration_ms);
+                "network: symmetric cut"
             }
         }
     }
