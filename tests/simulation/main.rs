@@ -20,7 +20,8 @@ fn number(name: &str, usual: u64) -> u64 {
 
 /// Bugs that neither a script nor the first seeds detect; `found.txt` names their tests. Except
 /// for takeover bugs, they are searched for if `SYSTOLE_SIM_BUG_SEEDS` is set.
-const RARE: [Bug; 8] = [
+const RARE: [Bug; 9] = [
+    Bug::BootUnrecorded,
     Bug::CondemnForgotten,
     Bug::DemotedLeaderStays,
     Bug::DemotedVoterRefuses,
