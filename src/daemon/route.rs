@@ -129,7 +129,6 @@ impl Router {
         let mut tick = tokio::time::interval(TICK_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         self.inherit_resources();
-        coordinator::announce_lifecycle(&self.coordinator);
         self.members_changed().await;
         self.poll_watchdog().await;
         self.step(Event::Started).await;

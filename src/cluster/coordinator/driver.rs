@@ -2,14 +2,14 @@
 //! are sent to the daemon, which talks to the nodes.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
 use super::containment::Votes;
-use super::machine::{CoordinatorMachine, Settings, use_lifecycle};
+use super::machine::{CoordinatorMachine, Settings};
 use super::types::{CoordinatorStatus, Effect, Event};
 use crate::cib::Cib;
 use crate::clock::{Mono, utc_offset_s, wall_s};
@@ -26,7 +26,6 @@ pub struct Handle {
     status: Arc<Mutex<CoordinatorStatus>>,
     progress: Arc<Progress>,
     votes: watch::Sender<Votes>,
-    has_lifecycle: Arc<AtomicBool>,
 }
 
 /// Counters that let a supervisor distinguish a hang from idleness.
@@ -76,11 +75,6 @@ pub fn set_votes(coordinator: &Handle, votes: Votes) {
     (coordinator.votes).send_if_modified(|old| std::mem::replace(old, votes) != *old);
 }
 
-/// Tells the coordinator that the cluster level allows lifecycle transitions.
-pub fn announce_lifecycle(coordinator: &Handle) {
-    coordinator.has_lifecycle.store(true, Ordering::Relaxed);
-}
-
 /// Starts the driver. Effects arrive on the returned channel.
 pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
     let (events, mut events_in) = mpsc::unbounded_channel();
@@ -91,9 +85,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
         status: Arc::clone(&status),
         progress: Arc::default(),
         votes: watch::Sender::default(),
-        has_lifecycle: Arc::default(),
     };
-    let has_lifecycle = Arc::clone(&handle.has_lifecycle);
     let mut votes = handle.votes.subscribe();
     let progress = Arc::clone(&handle.progress);
     let plans = start_planner(planner, events, Arc::clone(&progress));
@@ -117,9 +109,6 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
                 () = sleep_until_deadline(wake) => Event::Tick,
             };
             stepped_at = Mono::now();
-            if has_lifecycle.load(Ordering::Relaxed) {
-                use_lifecycle(&mut machine);
-            }
             let now_s = wall_s();
             machine.utc_offset_s = utc_offset_s(now_s);
             machine.step(stepped_at, now_s, event, &mut effects);

@@ -93,7 +93,7 @@ pub(super) fn is_bound_by_lease(state: &Element) -> bool {
 const UNFENCED_BOOT_ID_ATTRIBUTE: &str = "unfenced-boot-id";
 
 /// Whether the node has been unfenced since it booted. If so, its fence devices cut off its storage
-/// rather than its power. A leader of an earlier release records only the transient attribute.
+/// rather than its power. A stored CIB may have only the transient attribute.
 pub(super) fn is_unfenced(state: &Element) -> bool {
     let unfenced_boot = state.get(UNFENCED_BOOT_ID_ATTRIBUTE);
     let attributes = state.child("transient_attributes").into_iter();

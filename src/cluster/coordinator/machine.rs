@@ -23,7 +23,6 @@ mod fencing;
 mod fencing_actions;
 mod invariants;
 mod late_fencing;
-mod legacy;
 mod liveness;
 mod membership;
 mod moves;
@@ -48,7 +47,6 @@ mod writes;
 
 use backoff::RepeatTracker;
 use fencing::Fencing;
-pub use legacy::use_lifecycle;
 use membership::Membership;
 use operations::Operations;
 use schedule::{PlanReason, PlanSchedule};
@@ -90,11 +88,6 @@ pub struct CoordinatorMachine {
     follow_up_at: Option<Mono>,
     waves: Waves,
     repeats: RepeatTracker,
-    /// Whether starts are checked against the ownership record. This requires that all members
-    /// maintain the record.
-    checks_ownership: bool,
-    /// Whether the cluster level allows lifecycle transitions.
-    has_lifecycle: bool,
     /// Whether the last transition ended with actions that the ownership record blocks.
     is_blocked: bool,
     /// Ownership entries, as (node, resource), that have blocked an action. The resource of each
@@ -126,8 +119,6 @@ impl CoordinatorMachine {
             follow_up_at: None,
             waves: Waves::default(),
             repeats: RepeatTracker::default(),
-            checks_ownership: false,
-            has_lifecycle: false,
             is_blocked: false,
             probed_again: BTreeSet::new(),
             votes: None,
@@ -147,7 +138,6 @@ impl CoordinatorMachine {
             Event::Members(members) => self.on_members(members.into_iter().collect(), effects),
             Event::Peer(id, peer) => self.on_peer(id, peer, effects),
             Event::Pledged(id, policy) => self.membership.report_expiry_policy(id, policy),
-            Event::OwnershipKept => self.checks_ownership = true,
             Event::Started(id, startup) => self.membership.report_startup(id, startup),
             Event::Lapsed(id, lapse) => self.on_lapse(id, lapse, effects),
             Event::PlanFailed { plan, why: reason } => {

@@ -41,5 +41,3 @@ pub use types::{
 };
 #[doc(hidden)]
 pub use types::{Startup, TimeWithoutLease};
-#[doc(hidden)]
-pub use {driver::announce_lifecycle, machine::use_lifecycle};

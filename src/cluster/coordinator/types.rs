@@ -76,8 +76,6 @@ pub enum Event {
     Peer(NodeId, PeerLiveness),
     /// A node reported its lease-expiry policy.
     Pledged(NodeId, LeaseExpiryPolicy),
-    /// All members keep the ownership record, so starts are checked against it from now on.
-    OwnershipKept,
     /// How a node's incarnation began; sent before the node is reported alive.
     Started(NodeId, Startup),
     /// A node has not renewed its lease for this long.

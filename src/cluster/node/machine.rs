@@ -245,7 +245,6 @@ impl Machine {
     }
 
     fn on_start(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        effects.push(Effect::Coordinator(coordinator::Event::OwnershipKept));
         self.update_fencer(now, true, effects);
         self.check_fence_devices(now);
         self.publish_expiry_policy(now, effects);

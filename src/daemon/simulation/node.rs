@@ -316,7 +316,6 @@ impl World {
         self.step_presence(n, presence::Event::Startup(startup));
         // Every component knows the persisted term before it sends anything.
         self.announce_term(n);
-        crate::coordinator::use_lifecycle(&mut self.nodes[n].daemon.coordinator);
         self.members_changed(n);
         self.poll_watchdog(n);
         self.step_node(n, Event::Started);

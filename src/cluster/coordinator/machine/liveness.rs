@@ -19,8 +19,8 @@ impl CoordinatorMachine {
         members: BTreeMap<NodeId, NodeName>,
         effects: &mut Vec<Effect>,
     ) {
-        let previous: BTreeSet<NodeId> = self.membership.member_ids().collect();
-        for &id in previous.iter().filter(|id| !members.contains_key(id)) {
+        let removed = (self.membership.member_ids()).filter(|id| !members.contains_key(id));
+        for id in removed.collect::<Vec<_>>() {
             // A node is removed only once it runs nothing, and it can report no further result.
             effects.push(Effect::Life(id, None));
             self.fail_actions_on_node(id, false, effects);
@@ -28,7 +28,6 @@ impl CoordinatorMachine {
         }
         self.membership.set_members(members);
         self.ensure_nodes(effects);
-        self.record_new_members(&previous, effects);
     }
 
     pub(super) fn on_peer(&mut self, id: NodeId, peer: PeerLiveness, effects: &mut Vec<Effect>) {

@@ -54,9 +54,8 @@ impl CoordinatorMachine {
                         "lease"
                     });
                 self.update_node_state(id, desired, proven, effects);
-            } else if let DesiredMembership::Online(incarnation) = desired
+            } else if matches!(desired, DesiredMembership::Online(_))
                 && let Some(command) = (self.missing_boot_id_command(id))
-                    .or_else(|| self.stale_shutdown_command(state?, incarnation))
                     .or_else(|| cold_start::arrival_command(state?))
             {
                 self.write(WritePurpose::Membership(id), command, effects);
@@ -101,7 +100,7 @@ impl CoordinatorMachine {
                     incarnation,
                     previous: joined_incarnation(&self.cib, id),
                 };
-                self.transition_command(&join, commands)
+                join.with(commands)
             }
             _ => Command::transaction(commands),
         };

@@ -18,8 +18,7 @@ use crate::terms::{NodeId, Verb};
 
 /// The ownership record, together with the failure detector's view of its nodes.
 pub(super) struct OwnershipCheck<'a> {
-    /// `None` if the check is disabled. It is disabled without quorum, and below cluster level 3,
-    /// which introduces ownership tracking.
+    /// `None` without quorum, where the check is disabled.
     pub(super) cib: Option<&'a Cib>,
     pub(super) membership: &'a Membership,
 }
@@ -133,7 +132,7 @@ fn meta_limit(action: &Action, names: &[&str]) -> Option<usize> {
 impl CoordinatorMachine {
     /// The CIB in which the check looks up owners; see [`OwnershipCheck::cib`].
     pub(super) fn ownership_cib(&self) -> Option<Cib> {
-        let applies = self.checks_ownership && self.is_leader() && !seeded(Bug::OwnershipIgnored);
+        let applies = self.is_leader() && !seeded(Bug::OwnershipIgnored);
         applies.then(|| self.cib.clone())
     }
 

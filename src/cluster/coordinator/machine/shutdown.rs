@@ -29,11 +29,12 @@ impl CoordinatorMachine {
             .with("uname", name.as_str())
             .with("crm-debug-origin", "coordinator")
             .with("expected", "down");
-        let approval = Lifecycle::Approve(id, joined_incarnation(&self.cib, id));
-        let command = self.transition_command(
-            &approval,
-            vec![Command::modify("status", state).or_create()],
-        );
+        let update = Command::modify("status", state).or_create();
+        let command = match self.is_leader() {
+            true => Lifecycle::Approve(id, joined_incarnation(&self.cib, id)).with(vec![update]),
+            // A node without quorum writes to its own copy of the CIB, which no join can change.
+            false => update,
+        };
         self.write(WritePurpose::Confirms(at), command, effects);
     }
 

@@ -71,8 +71,7 @@ impl CoordinatorMachine {
             let owners = ownership::owners_on(&self.cib, &node_id);
             commands.extend(owners.filter_map(|it| it.withdraw_commitment_command()));
         }
-        // A node of an older release reports no boot id, so clear any boot id that was recorded
-        // while the node ran a newer release.
+        // If the boot id is unknown, the recorded one may be outdated.
         let is_recorded =
             join::state_of(&self.cib, id).is_some_and(|state| state.has(BOOT_ID_ATTRIBUTE));
         if startup.boot != 0 || is_recorded {
@@ -92,8 +91,8 @@ impl CoordinatorMachine {
         commands
     }
 
-    /// Returns the write that records the boot id of a node that joined at a lower cluster level,
-    /// or under a leader of an older release.
+    /// Returns the write that records the boot id of an online node whose `node_state` lacks it.
+    /// The lockout after fabric fencing depends on it.
     pub(super) fn missing_boot_id_command(&self, id: NodeId) -> Option<Command> {
         let boot = (self.membership.current_boot(id)).filter(|_| !seeded(Bug::BootUnrecorded))?;
         let recorded = join::state_of(&self.cib, id)?.get(BOOT_ID_ATTRIBUTE);

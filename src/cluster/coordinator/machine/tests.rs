@@ -63,13 +63,12 @@ impl World {
             .and_then(|c| c.child_mut("crm_config"))
             .expect("an empty CIB has options")
             .push(set);
-        let mut machine = CoordinatorMachine::new(Settings {
+        let machine = CoordinatorMachine::new(Settings {
             me: NodeId(1),
             seed: 7,
             actions_per_node: 4,
             startup_grace_ms: 20_000,
         });
-        use_lifecycle(&mut machine);
         let (
             plan_requests,
             commands,

@@ -28,7 +28,6 @@ fn set(tag: &str, id: &str, name: &str, value: &str) -> String {
 impl Cluster {
     fn new(options: &[(&str, &str)]) -> Self {
         let mut w = World::new(options);
-        w.step(Event::OwnershipKept);
         w.lead();
         let (slow, running, done, found, begun) = Default::default();
         let mut cluster = Self {

@@ -1,6 +1,7 @@
 //! Tests for fenced incarnations and their delayed heartbeats.
 
 use super::*;
+use crate::cib::status::node_state::never_started_command;
 
 #[test]
 fn fencing_does_not_apply_to_later_incarnation() {
@@ -142,6 +143,8 @@ fn h4_joins() -> World {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
+    // The log entry that admits a member also records that it has never started.
+    w.write(&never_started_command(NodeId(4), &"h4".into()));
     w.step(Event::Members(four_members()));
     w.step(Event::Peer(
         NodeId(4),
@@ -211,7 +214,7 @@ fn unresponsive_node_that_was_once_up_is_fenced() {
 }
 
 #[test]
-fn unseen_node_is_unclean_if_leader_missed_its_join() {
+fn unseen_member_without_a_node_state_is_unclean() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));

@@ -74,7 +74,6 @@ impl Case {
 
     fn world(self) -> World {
         let mut w = World::new(&[("stonith-enabled", "false")]);
-        w.step(Event::OwnershipKept);
         w.lead();
         let policy = LeaseExpiryPolicy {
             lets_go: true,

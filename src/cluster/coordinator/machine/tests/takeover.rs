@@ -15,7 +15,6 @@ const STOPS: ExpiryCommitment = ExpiryCommitment {
 /// An idle cluster in which h2 owns `vip`.
 fn owned(fencing: &str, commitment: ExpiryCommitment) -> World {
     let mut w = World::new(&[("stonith-enabled", fencing)]);
-    w.step(Event::OwnershipKept);
     w.lead();
     let expiry_policy = LeaseExpiryPolicy {
         lets_go: true,
@@ -322,19 +321,58 @@ fn restarted_daemon_does_not_inherit_a_shutdown_request_that_commits_just_before
 
 #[test]
 fn shutdown_request_that_commits_after_a_join_counts_only_for_its_own_incarnation() {
-    use crate::cib::status::{attribute, node_state::NodeIdentity};
+    use crate::cib::status::attribute;
+    use crate::lifecycle::{Entry, Transition};
     let node = NodeIdentity::new("2", "h2");
-    for (request, is_kept) in [
-        (attribute::request_shutdown(&node, 20, 17), false),
-        (attribute::request_shutdown(&node, 21, 17), true),
-        (attribute::set(&node, None, "shutdown", Some("17")), true),
+    let drain = |incarnation| {
+        let request = attribute::request_shutdown(&node, incarnation, 17);
+        Transition::Drain(H2, Some(incarnation)).with(vec![request])
+    };
+    let mut w = owned("false", STOPS);
+    w.restart(2, 21, 5, true);
+    let stale = drain(20);
+    let entry = Entry::read(&stale).unwrap().unwrap();
+    assert!(entry.resolve(&w.cib, &BTreeSet::new()).is_err());
+    for request in [
+        drain(21),
+        attribute::set(&node, None, "shutdown", Some("17")),
     ] {
         let mut w = owned("false", STOPS);
-        w.machine.has_lifecycle = false;
         w.restart(2, 21, 5, true);
         w.write(&request);
-        assert_eq!(w.attribute("2", "shutdown").is_some(), is_kept);
+        assert!(w.attribute("2", "shutdown").is_some());
     }
+}
+
+/// A store from before the ownership record has no entry for a missing node's resources. Its upgrade
+/// therefore withdraws that node's promise to stop them.
+#[test]
+fn missing_node_without_ownership_entries_or_promise_is_lost_only_after_a_confirmation() {
+    let mut w = World::new(&[("stonith-enabled", "false")]);
+    let state = r#"<node_state id="2" uname="h2" in_ccm="1" crmd="1" join="member"
+        expected="member" incarnation="20" lets-go="false" watchdog-ms="0"/>"#;
+    let state = crate::xml::parse(state, &crate::xml::Limits::CIB).unwrap();
+    w.write(&Command::create("status", state));
+    w.step(Event::Members(vec![
+        (NodeId(1), "h1".into()),
+        (H2, "h2".into()),
+    ]));
+    let leader = CommandAuthority::Leader(Term(3));
+    w.step(Event::Authority(leader, w.cib.clone()));
+    w.restart(1, 10, 5, false);
+    w.now = w.now.plus(3_600_000);
+    w.step(Event::Peer(H2, PeerLiveness::Expired));
+    w.lapsed(3_600_000, Some(3_600_000));
+    assert_eq!(w.state("2", "in_ccm").as_deref(), Some("1"));
+    let is_hint = |it: &String| it.contains("crm node clearstate h2");
+    assert!(w.messages.iter().any(is_hint));
+    let proof = crate::lifecycle::Proof {
+        node: H2,
+        incarnation: Some(20),
+        delegate: join::OPERATOR_DELEGATE.into(),
+    };
+    w.write(&crate::lifecycle::Transition::Confirm(proof).command());
+    assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
 }
 
 #[test]
@@ -516,13 +554,21 @@ fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
 }
 
 #[test]
+#[should_panic(expected = "the boot id is recorded")]
+fn seeded_bug_leaves_a_late_boot_id_unrecorded() {
+    crate::seeded::seed(Some(crate::seeded::Bug::BootUnrecorded));
+    boot_id_of_already_joined_node_is_recorded();
+}
+
+#[test]
 fn boot_id_of_already_joined_node_is_recorded() {
     let mut w = World::new(&[]);
     w.lead();
     let (boot, resumed) = (77, false);
     w.step(Event::Started(H2, Startup { boot, resumed }));
     let state = crate::coordinator::state_of(&w.cib, H2).unwrap();
-    assert_eq!(state.get(crate::coordinator::BOOT_ID_ATTRIBUTE), Some("77"));
+    let boot = state.get(crate::coordinator::BOOT_ID_ATTRIBUTE);
+    assert_eq!(boot, Some("77"), "the boot id is recorded");
 }
 
 /// The first command may reach its node only after the second has been sent.
@@ -560,14 +606,16 @@ fn shutdown_does_not_wait_for_a_probe_that_follows_it_or_runs_elsewhere() {
 
 #[test]
 fn shutdown_waits_for_the_probes_of_its_node() {
-    for (rc, may_leave, checks_ownership) in [
+    for (rc, may_leave, is_owned) in [
         (0, false, true),
         (7, true, true),
         (0, false, false),
         (7, true, false),
     ] {
         let mut w = owned("false", STOPS);
-        w.machine.checks_ownership = checks_ownership;
+        if !is_owned {
+            w.write(&ownership::release_all("2"));
+        }
         let mut probe = run(1, "monitor", 2, &[]);
         let expected = ("CRM_meta_op_target_rc".into(), "7".into());
         probe.action.attributes.push(expected);
