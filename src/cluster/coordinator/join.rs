@@ -246,21 +246,7 @@ pub(super) fn membership_commands(
             if recorded_incarnation != Some(incarnation.to_string().as_str())
                 && !seeded(Bug::KeepOldHistory)
             {
-                // The daemon has a new incarnation, so the node must be probed again. This applies
-                // even if startup probes are disabled, and even after fencing, because the fencing
-                // may have been only a manual confirmation.
-                let id = id.to_string();
-                commands.push(erase_status_element(&id, "lrm"));
-                commands.push(match keeps_attributes {
-                    // The previous incarnation's request may be in the log but not yet in `cib`.
-                    true => attribute::set(
-                        &NodeIdentity::new(&id, name.clone()),
-                        None,
-                        "shutdown",
-                        None,
-                    ),
-                    false => erase_status_element(&id, "transient_attributes"),
-                });
+                commands.extend(reset_commands(id, name, keeps_attributes));
                 if recorded_incarnation.is_some() {
                     state.set(PROBE_ALL, "true");
                 }
@@ -269,6 +255,24 @@ pub(super) fn membership_commands(
     }
     commands.push(Command::modify("status", state).or_create());
     Some(commands)
+}
+
+/// Returns the commands that clear the status of a previous incarnation, so that the node is probed
+/// again. This applies even if startup probes are disabled, and even after fencing, because the
+/// fencing may have been only a manual confirmation.
+fn reset_commands(id: NodeId, name: &NodeName, keeps_attributes: bool) -> [Command; 2] {
+    let id = id.to_string();
+    let attributes = match keeps_attributes {
+        // The previous incarnation's request may be in the log but not yet in the CIB.
+        true => attribute::set(
+            &NodeIdentity::new(&id, name.clone()),
+            None,
+            "shutdown",
+            None,
+        ),
+        false => erase_status_element(&id, "transient_attributes"),
+    };
+    [erase_status_element(&id, "lrm"), attributes]
 }
 
 /// Returns the commands that delete the transient attributes of a node that has left, so that

@@ -63,31 +63,15 @@ impl CoordinatorMachine {
             id.to_string(),
             self.membership.name_of(id),
         );
-        let owners = || ownership::owners_on(&cib, &node_id);
-        let mut due: Vec<OwnershipEntry<'_>> = owners()
+        let mut due: Vec<OwnershipEntry<'_>> = ownership::owners_on(&cib, &node_id)
             .filter(|it| lapse.exceeds_stop_budget(*it))
             .collect();
         let mut commands = Vec::new();
         let mut lease = "run lease";
         if due.is_empty() {
             lease = "short lease";
-            let is_short = |it: &OwnershipEntry<'_>| {
-                it.commitment()
-                    .is_some_and(|it| it.short_lease_ms.is_some())
-            };
-            due = owners().filter(is_short).collect();
-            // Release all of the addresses or none. If only part of a group were released, the
-            // policy engine would stop the rest of the group before moving that part.
-            // Only the gate is as certain as fencing for a node whose processes all hang.
-            let needs_gate = self.loss_proof() == LossProof::Fencing;
-            let is_due = |it: &OwnershipEntry<'_>| {
-                let is_gated = it.commitment().is_some_and(|it| it.is_gated);
-                lapse.short_lease_exceeds_stop_budget(*it)
-                    && !it.is_pending()
-                    && (is_gated || !needs_gate)
-            };
-            if due.is_empty() || !due.iter().all(is_due) || self.has_outstanding_commands(id, &due)
-            {
+            due = self.expired_addresses(&cib, id, &node_id, lapse);
+            if due.is_empty() {
                 return;
             }
             let identity = NodeIdentity::new(id, name.clone());
@@ -114,6 +98,33 @@ impl CoordinatorMachine {
             Command::transaction(commands),
             effects,
         );
+    }
+
+    /// Returns all of a node's addresses under the short lease, or none if any may still be active.
+    /// If only part of a group were released, the policy engine would stop the rest of the group
+    /// before moving that part.
+    fn expired_addresses<'a>(
+        &self,
+        cib: &'a Cib,
+        id: NodeId,
+        node_id: &'a str,
+        lapse: TimeWithoutLease,
+    ) -> Vec<OwnershipEntry<'a>> {
+        let addresses: Vec<_> = ownership::owners_on(cib, node_id)
+            .filter(|it| (it.commitment()).is_some_and(|it| it.short_lease_ms.is_some()))
+            .collect();
+        // Only the gate is as certain as fencing for a node whose processes all hang.
+        let needs_gate = self.loss_proof() == LossProof::Fencing;
+        let is_due = |it: &OwnershipEntry<'_>| {
+            let is_gated = it.commitment().is_some_and(|it| it.is_gated);
+            lapse.short_lease_exceeds_stop_budget(*it)
+                && !it.is_pending()
+                && (is_gated || !needs_gate)
+        };
+        let are_due = !addresses.is_empty()
+            && addresses.iter().all(is_due)
+            && !self.has_outstanding_commands(id, &addresses);
+        if are_due { addresses } else { Vec::new() }
     }
 
     /// Whether the node has outstanding commands for these addresses or their relatives, which it
