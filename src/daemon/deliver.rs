@@ -107,7 +107,7 @@ impl CoordinatorNotifier {
                     return;
                 }
                 if now.mine {
-                    let event = coordinator::Event::NotDone { key, why };
+                    let event = coordinator::Event::CommandRejected { key, reason: why };
                     return this.coordinator.send(event);
                 }
                 let Some(leader) = now.leader else { continue };
@@ -127,7 +127,7 @@ impl CoordinatorNotifier {
         let coordinator = self.coordinator.clone();
         tokio::spawn(async move {
             tokio::time::sleep(RETRY_INTERVAL).await;
-            coordinator.send(coordinator::Event::NotDone { key, why });
+            coordinator.send(coordinator::Event::CommandRejected { key, reason: why });
         });
     }
 }

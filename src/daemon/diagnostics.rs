@@ -145,7 +145,7 @@ pub(super) async fn local_report(
     let time_ms = wall_ms();
     let disk_busy_ms = service.raft.disk_busy_ms();
     let disk_sync_ms = service.raft.disk_sync_ms();
-    let repeating_actions = service.coordinator.status().in_vain.clone();
+    let repeating_actions = service.coordinator.status().repeating_actions.clone();
     let state = service.raft.local();
     let watchdog = service
         .shared

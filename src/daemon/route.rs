@@ -358,7 +358,7 @@ impl Router {
             responsive: alive.map(|(id, ..)| id).chain([self.me]).collect(),
             is_two_node: self.raft.two_node().is_some(),
         };
-        coordinator::containment::set_votes(&self.coordinator, votes);
+        self.coordinator.set_votes(votes);
     }
 
     async fn tick(&mut self) {

@@ -110,7 +110,7 @@ impl PeerService for Service {
                     return PeerResponse::Refused("this node is not the leader".into());
                 }
                 self.coordinator
-                    .send(coordinator::Event::NotDone { key, why });
+                    .send(coordinator::Event::CommandRejected { key, reason: why });
                 PeerResponse::Done
             }
             PeerRequest::Fencer(message) => {

@@ -25,8 +25,6 @@ use crate::xml::{Element, digest};
 pub use systole_protocol::coordinator::containment::{Block, RECORD_TAG, blocks};
 use systole_protocol::coordinator::containment::{Reason, entries};
 
-pub use super::driver::set_votes;
-
 /// The cluster option that turns containment off.
 pub(super) const OPTION: &str = "contain-failed-stops";
 

@@ -49,14 +49,17 @@ impl Handle {
         let _ = self.events.send(event);
     }
 
+    /// Tells the coordinator what quorum rests on. That takes effect before any later event.
+    pub fn set_votes(&self, votes: Votes) {
+        (self.votes).send_if_modified(|old| std::mem::replace(old, votes) != *old);
+    }
+
     /// How many events the coordinator has handled.
-    #[doc(hidden)]
     pub fn events_handled(&self) -> u64 {
         self.progress.steps.load(Ordering::Relaxed)
     }
 
     /// The number of the plan that is being computed.
-    #[doc(hidden)]
     pub fn plan_in_progress(&self) -> Option<u64> {
         Some(self.progress.planning.load(Ordering::Relaxed)).filter(|plan| *plan != 0)
     }
@@ -68,11 +71,6 @@ impl Handle {
             .expect("the status lock is not poisoned")
             .clone()
     }
-}
-
-/// Tells the coordinator what quorum rests on. That takes effect before any later event.
-pub fn set_votes(coordinator: &Handle, votes: Votes) {
-    (coordinator.votes).send_if_modified(|old| std::mem::replace(old, votes) != *old);
 }
 
 /// Starts the driver. Effects arrive on the returned channel.
@@ -113,7 +111,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
             machine.utc_offset_s = utc_offset_s(now_s);
             machine.step(stepped_at, now_s, event, &mut effects);
             for effect in effects.drain(..) {
-                if let Effect::Walked { result, took_ms } = &effect {
+                if let Effect::TransitionEnded { result, took_ms } = &effect {
                     counts::TRANSITIONS.add([result]);
                     counts::TRANSITION_TIME.observe_duration(Duration::from_millis(*took_ms));
                 }
@@ -163,7 +161,7 @@ fn start_planner(
                         error = %reason,
                         "the policy engine panicked, so nothing is scheduled: {reason}"
                     );
-                    Event::PlanFailed { plan, why: reason }
+                    Event::PlanFailed { plan, reason }
                 }
             };
             progress.planning.store(0, Ordering::Relaxed);

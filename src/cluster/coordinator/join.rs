@@ -497,7 +497,6 @@ fn erase_status_element(id: &str, part: &str) -> Command {
 }
 
 /// Returns a node's `node_state` element.
-#[doc(hidden)]
 pub fn state_of(cib: &Cib, id: NodeId) -> Option<&Element> {
     state_by_id(cib, &id.to_string())
 }

@@ -137,10 +137,10 @@ impl CoordinatorMachine {
             Event::Authority(authority, cib) => self.on_authority(authority, cib, effects),
             Event::Members(members) => self.on_members(members.into_iter().collect(), effects),
             Event::Peer(id, peer) => self.on_peer(id, peer, effects),
-            Event::Pledged(id, policy) => self.membership.report_expiry_policy(id, policy),
-            Event::Started(id, startup) => self.membership.report_startup(id, startup),
-            Event::Lapsed(id, lapse) => self.on_lapse(id, lapse, effects),
-            Event::PlanFailed { plan, why: reason } => {
+            Event::ExpiryPolicy(id, policy) => self.membership.report_expiry_policy(id, policy),
+            Event::Startup(id, startup) => self.membership.report_startup(id, startup),
+            Event::LeaseLapsed(id, lapse) => self.on_lapse(id, lapse, effects),
+            Event::PlanFailed { plan, reason } => {
                 if self.schedule.fail(now, plan, reason) {
                     effects.push(Effect::HandOver);
                 }
@@ -148,17 +148,21 @@ impl CoordinatorMachine {
             Event::CibChanged { before, after } => self.on_cib(now, &before, after, effects),
             Event::Planned { plan, graph } => self.on_planned(now, plan, *graph, effects),
             Event::Written { id, result } => self.on_written(id, result, effects),
-            Event::Fenced { key, result } => self.on_fencing_result(now, &key, result, effects),
-            Event::FencedOutside { target, by } => self.on_fencing_notice(&target, by, effects),
-            Event::Done(key) => {
+            Event::FencingResult { key, result } => {
+                self.on_fencing_result(now, &key, result, effects)
+            }
+            Event::FencingNotice { target, delegate } => {
+                self.on_fencing_notice(&target, delegate, effects)
+            }
+            Event::ActionCompleted(key) => {
                 if let Some((at, _)) = self.find_in_flight(&key) {
                     self.confirm(at);
                 }
             }
-            Event::NotDone { key, why: reason } => {
+            Event::CommandRejected { key, reason } => {
                 self.on_not_executed(now, &key, &reason, effects)
             }
-            Event::Missed => self.on_missed_changes(effects),
+            Event::ChangesMissed => self.on_missed_changes(effects),
             Event::Tick => {}
         }
         self.drive(now, effects);
@@ -199,7 +203,7 @@ impl CoordinatorMachine {
             transition: self.next_transition,
             recheck_at: self.schedule.recheck_at(),
             in_flight,
-            in_vain: self.repeats.repeating_actions().to_vec(),
+            repeating_actions: self.repeats.repeating_actions().to_vec(),
             plan_failure: self.schedule.failure().map(str::to_owned),
         }
     }
@@ -221,12 +225,12 @@ impl CoordinatorMachine {
 
     fn on_authority(&mut self, authority: CommandAuthority, cib: Cib, effects: &mut Vec<Effect>) {
         self.cib = cib;
-        effects.push(Effect::Heard);
+        effects.push(Effect::AuthorityAcknowledged);
         if authority == self.authority {
             return;
         }
         if let CommandAuthority::Leader(term) = self.authority {
-            effects.push(Effect::Say(format!(
+            effects.push(Effect::Log(format!(
                 "this node is no longer DC of term {term}"
             )));
             self.interrupt_commands(term);
@@ -249,13 +253,13 @@ impl CoordinatorMachine {
         match authority {
             CommandAuthority::None => {}
             CommandAuthority::Leader(term) => {
-                effects.push(Effect::Say(format!("this node became DC in term {term}")));
+                effects.push(Effect::Log(format!("this node became DC in term {term}")));
                 self.write_initial_state(effects);
                 self.resume_commands(term, effects);
                 self.schedule.request(PlanReason::StateChanged);
             }
             CommandAuthority::Alone(_) => {
-                effects.push(Effect::Say(
+                effects.push(Effect::Log(
                     "quorum lost: applying no-quorum-policy locally".into(),
                 ));
                 self.schedule.request(PlanReason::StateChanged);

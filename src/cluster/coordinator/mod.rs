@@ -11,7 +11,6 @@
 
 mod abort;
 mod cib_diff;
-#[doc(hidden)]
 pub mod containment;
 mod driver;
 mod join;
@@ -22,22 +21,17 @@ mod remote;
 mod types;
 mod walk;
 
-#[doc(hidden)]
-pub use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 use systole_protocol::coordinator::relations;
 pub use systole_protocol::coordinator::{conflicts, ownership, restart_backoff};
 
+pub use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 pub use abort::{Abort, Completion};
 pub use driver::{Handle, Planner, spawn};
-#[doc(hidden)]
-pub use join::state_of;
-pub use join::watched_sbd_disks;
+pub use join::{state_of, watched_sbd_disks};
 pub use machine::{CoordinatorMachine, Settings};
 pub use minority::{isolated_cib, with_all_resources_stopped, with_node_lost};
 pub(crate) use remote::remote_node_names;
 pub use types::{
     ActionCommand, CommandAuthority, CoordinatorStatus, Effect, Event, FencingFailureReason,
-    NodeLevelAction, PeerLiveness, WriteId,
+    NodeLevelAction, PeerLiveness, Startup, TimeWithoutLease, WriteId,
 };
-#[doc(hidden)]
-pub use types::{Startup, TimeWithoutLease};

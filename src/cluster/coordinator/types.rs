@@ -75,17 +75,17 @@ pub enum Event {
     /// A peer's state changed.
     Peer(NodeId, PeerLiveness),
     /// A node reported its lease-expiry policy.
-    Pledged(NodeId, LeaseExpiryPolicy),
+    ExpiryPolicy(NodeId, LeaseExpiryPolicy),
     /// How a node's incarnation began; sent before the node is reported alive.
-    Started(NodeId, Startup),
+    Startup(NodeId, Startup),
     /// A node has not renewed its lease for this long.
-    Lapsed(NodeId, TimeWithoutLease),
+    LeaseLapsed(NodeId, TimeWithoutLease),
     /// The policy engine panicked.
     PlanFailed {
         /// The request number.
         plan: u64,
         /// The panic message.
-        why: String,
+        reason: String,
     },
     /// A write was applied.
     CibChanged {
@@ -109,7 +109,7 @@ pub enum Event {
         result: Result<(), String>,
     },
     /// Fencing requested by this coordinator finished.
-    Fenced {
+    FencingResult {
         /// The graph action.
         key: TransitionKey,
         /// The fencing delegate, or the failure.
@@ -117,25 +117,25 @@ pub enum Event {
     },
     /// A node was fenced, or an operator confirmed that it is down, without a request from this
     /// coordinator.
-    FencedOutside {
+    FencingNotice {
         /// The node.
         target: NodeName,
         /// The delegate that fenced the node or confirmed its loss.
-        by: String,
+        delegate: String,
     },
     /// An action has completed without leaving an entry in the status section. Either a shutdown
     /// request was delivered, or a resource's history was deleted.
-    Done(TransitionKey),
+    ActionCompleted(TransitionKey),
     /// A node rejected a command, or accepted it but will not execute it. No result will be
     /// written.
-    NotDone {
+    CommandRejected {
         /// The graph action.
         key: TransitionKey,
         /// The reporting node and its reason.
-        why: String,
+        reason: String,
     },
     /// CIB changes were missed, possibly including results that have since been overwritten.
-    Missed,
+    ChangesMissed,
     /// A timer expired.
     Tick,
 }
@@ -168,10 +168,10 @@ pub enum NodeLevelAction {
     /// Shut down: all resources on the node have stopped.
     Shutdown,
     /// Delete a resource's history.
-    Forget(String),
+    DeleteHistory(String),
     /// Report the outcome of an operation that is recorded as pending. The coordinator that
     /// requested it may be gone, and the command may never have arrived.
-    Account(OpKey),
+    ReportOutcome(OpKey),
 }
 
 /// An output for the driver to perform.
@@ -188,17 +188,17 @@ pub enum Effect {
     },
     /// Acknowledges an `Event::Authority`. Effects after this one were decided under the new
     /// authority, and effects before it under the previous authority.
-    Heard,
+    AuthorityAcknowledged,
     /// Sets the node's target incarnation, to which all later commands are addressed. `None` means
     /// that the node is down. Commands emitted before this effect were meant for a previous
     /// incarnation.
-    Life(NodeId, Option<u64>),
+    TargetIncarnation(NodeId, Option<u64>),
     /// Send an action to a node. Retried until the node accepts it or is lost.
-    Order(NodeId, Arc<ActionCommand>),
+    SendCommand(NodeId, Arc<ActionCommand>),
     /// Send a node a request that is not a resource action.
-    Tell(NodeId, TransitionKey, NodeLevelAction),
-    /// Like `Tell`, but for a remote node, through the member that hosts its connection.
-    Through(NodeId, NodeName, TransitionKey, NodeLevelAction),
+    SendRequest(NodeId, TransitionKey, NodeLevelAction),
+    /// Like `SendRequest`, but for a remote node, through the member that hosts its connection.
+    SendRemoteRequest(NodeId, NodeName, TransitionKey, NodeLevelAction),
     /// Fence a node, or unfence it if the action is `on`.
     Fence {
         /// The graph action.
@@ -215,11 +215,11 @@ pub enum Effect {
         delay_ms: u64,
     },
     /// The node is responding again: cancel its fencing if the fence agent has not run yet.
-    Withdraw(NodeName),
+    WithdrawFencing(NodeName),
     /// Transfer leadership to another node, if possible.
     HandOver,
     /// This incarnation of a node was fenced and must not get another lease.
-    Condemn(NodeId, u64),
+    DenyLease(NodeId, u64),
     /// Write to the CIB.
     Write(WriteId, Command),
     /// The cluster has settled: the latest plan contains no actions.
@@ -228,14 +228,14 @@ pub enum Effect {
         transition: i64,
     },
     /// A transition completed or ended early. Used only for metrics.
-    Walked {
+    TransitionEnded {
         /// How it ended: `complete`, `aborted` or `failed`.
         result: &'static str,
         /// The duration, in milliseconds.
         took_ms: u64,
     },
     /// A message for the log and the timeline.
-    Say(String),
+    Log(String),
 }
 
 impl Effect {
@@ -243,20 +243,20 @@ impl Effect {
     /// authority that was held when it was decided.
     pub fn needs_authority(&self) -> bool {
         match self {
-            Self::Order(..)
-            | Self::Tell(..)
-            | Self::Through(..)
+            Self::SendCommand(..)
+            | Self::SendRequest(..)
+            | Self::SendRemoteRequest(..)
             | Self::Fence { .. }
             | Self::HandOver
             | Self::Write(..) => true,
-            Self::Heard
-            | Self::Life(..)
+            Self::AuthorityAcknowledged
+            | Self::TargetIncarnation(..)
             | Self::Plan { .. }
-            | Self::Condemn(..)
-            | Self::Withdraw(_)
+            | Self::DenyLease(..)
+            | Self::WithdrawFencing(_)
             | Self::Settled { .. }
-            | Self::Walked { .. }
-            | Self::Say(_) => false,
+            | Self::TransitionEnded { .. }
+            | Self::Log(_) => false,
         }
     }
 }
@@ -273,7 +273,7 @@ pub struct CoordinatorStatus {
     /// In-flight actions, as `KEY on NODE`.
     pub in_flight: Vec<String>,
     /// Completed actions that keep being rescheduled without effect.
-    pub in_vain: Vec<String>,
+    pub repeating_actions: Vec<String>,
     /// The error of the last policy engine run, if it failed.
     pub plan_failure: Option<String>,
 }

@@ -27,7 +27,7 @@ pub(crate) fn convert_peer_state(state: PeerState) -> PeerLiveness {
 
 /// How a node's incarnation began, for the coordinator.
 pub(crate) fn startup_event(id: NodeId, Startup { boot, resumed }: Startup) -> coordinator::Event {
-    coordinator::Event::Started(id, coordinator::Startup { boot, resumed })
+    coordinator::Event::Startup(id, coordinator::Startup { boot, resumed })
 }
 
 /// Whether resources keep running without a lease. The CIB must allow it, and the leader must have
@@ -131,7 +131,7 @@ pub(crate) fn fencing_result_event(
         }
         Err(reason) => Err(FencingFailureReason::Failed(reason.to_string())),
     };
-    Some(coordinator::Event::Fenced { key, result })
+    Some(coordinator::Event::FencingResult { key, result })
 }
 
 /// Converts a node-level request to an executor command, or returns `None` if the executor does not
@@ -143,11 +143,11 @@ pub(crate) fn node_action_command(
 ) -> Option<executor::Command> {
     match request {
         coordinator::NodeLevelAction::Shutdown => None,
-        coordinator::NodeLevelAction::Forget(rsc) => {
+        coordinator::NodeLevelAction::DeleteHistory(rsc) => {
             let rsc = rsc.into();
             Some(executor::Command::Forget { term, rsc, key })
         }
-        coordinator::NodeLevelAction::Account(op) => {
+        coordinator::NodeLevelAction::ReportOutcome(op) => {
             Some(executor::Command::Account { term, op, key })
         }
     }

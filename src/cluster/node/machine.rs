@@ -178,7 +178,7 @@ impl Machine {
                 // The missed changes may include a result that has since been overwritten. Notify
                 // the coordinator; otherwise it could wait for that result forever.
                 if !self.uses_overlay {
-                    effects.push(Effect::Coordinator(coordinator::Event::Missed));
+                    effects.push(Effect::Coordinator(coordinator::Event::ChangesMissed));
                 }
             }
             Event::Presence(effect) => self.on_presence(now, effect, effects),
@@ -409,7 +409,7 @@ impl Machine {
         }
         if let CommandAuthority::Leader(_) = authority {
             for (id, expiry_policy) in &now.presence.pledges {
-                let policy_event = coordinator::Event::Pledged(*id, *expiry_policy);
+                let policy_event = coordinator::Event::ExpiryPolicy(*id, *expiry_policy);
                 effects.push(Effect::Coordinator(policy_event));
             }
             for (id, startup) in &now.presence.startups {

@@ -169,7 +169,7 @@ impl Router {
     /// Notifies the coordinator of outcomes that produce no CIB write.
     fn forward_outcomes(&self, batch: &[executor::Report], node: &NodeName) {
         for key in reports::completed_actions(batch) {
-            let done = crate::coordinator::Event::Done(key.clone());
+            let done = crate::coordinator::Event::ActionCompleted(key.clone());
             self.coordinator.send(done);
         }
         for (key, why) in reports::rejected_actions(batch) {

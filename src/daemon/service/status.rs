@@ -83,7 +83,7 @@ impl Service {
                 "busy": coordinator.busy,
                 "transition": coordinator.transition,
                 "in_flight": coordinator.in_flight,
-                "in_vain": coordinator.in_vain,
+                "in_vain": coordinator.repeating_actions,
                 "plan_failure": coordinator.plan_failure,
             },
             "timing": self.timing,

@@ -137,7 +137,7 @@ impl World {
             NetMessage::Accepted(id) => drop(self.nodes[n].daemon.deliveries.remove(&id)),
             NetMessage::NotDone { key, why } => {
                 if self.nodes[n].view.leadership.mine {
-                    let event = coordinator::Event::NotDone { key, why };
+                    let event = coordinator::Event::CommandRejected { key, reason: why };
                     self.schedule_daemon_event(n, 0, DaemonEvent::Coordinator(event));
                 }
             }

@@ -92,7 +92,7 @@ impl World {
             FromRemote::Poked(number) => self.step_connection(n, Event::Pong(attempt, number)),
             FromRemote::Reports(number, batch) if !self.nodes[n].daemon.machine.is_isolated() => {
                 for key in reports::completed_actions(&batch) {
-                    self.step_coordinator(n, coordinator::Event::Done(key.clone()));
+                    self.step_coordinator(n, coordinator::Event::ActionCompleted(key.clone()));
                 }
                 for (key, why) in reports::rejected_actions(&batch) {
                     self.schedule_not_run_notice(n, key.clone(), why.into(), false);

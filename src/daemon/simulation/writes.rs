@@ -108,7 +108,9 @@ impl World {
         alone: bool,
     ) {
         let notice = match alone {
-            true => DaemonEvent::Coordinator(coordinator::Event::NotDone { key, why }),
+            true => {
+                DaemonEvent::Coordinator(coordinator::Event::CommandRejected { key, reason: why })
+            }
             false => not_run_notice(key, why),
         };
         self.schedule_daemon_event(n, RETRY_INTERVAL_MS, notice);
@@ -119,7 +121,7 @@ impl World {
     pub(super) fn notify_not_run(&mut self, n: usize, key: TransitionKey, why: String, times: u32) {
         let leadership = self.nodes[n].view.leadership;
         if leadership.mine {
-            let event = coordinator::Event::NotDone { key, why };
+            let event = coordinator::Event::CommandRejected { key, reason: why };
             return self.schedule_daemon_event(n, 0, DaemonEvent::Coordinator(event));
         }
         if times > 1 {

@@ -72,7 +72,7 @@ impl CoordinatorMachine {
             let is_member = |id| self.membership.is_member(id);
             let mut commands = join::conflicting_entry_commands(&self.cib, &name, is_member);
             if !commands.is_empty() {
-                effects.push(Effect::Say(format!(
+                effects.push(Effect::Log(format!(
                     "deleting CIB entries that have the name of node {name} but not its id {id}"
                 )));
             }

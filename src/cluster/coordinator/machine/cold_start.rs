@@ -62,7 +62,7 @@ impl CoordinatorMachine {
                 .is_some_and(|state| state.get("expected") != Some("down") && !is_awaited(state));
             if is_unheard && is_unmarked && !self.writes.changes_membership(id) {
                 let name = self.membership.name_of(id);
-                effects.push(Effect::Say(format!(
+                effects.push(Effect::Log(format!(
                     "the cluster is starting: waiting for {name} until dc-deadtime has passed"
                 )));
                 let command = awaited_command(&id.to_string(), true);

@@ -121,7 +121,7 @@ impl CoordinatorMachine {
     ) {
         if let Some(remote) = remote::possibly_active_remote(&self.cib, &action) {
             let node_name = action.node.as_ref().map(|n| n.name.to_string());
-            effects.push(Effect::Say(format!(
+            effects.push(Effect::Log(format!(
                 "skipped {} on {}: the resource may still be active on remote node {remote}, which \
                  is not confirmed to be down; configure fencing, or power the node off and confirm \
                  with `stonith_admin --confirm {remote}`",
@@ -154,7 +154,7 @@ impl CoordinatorMachine {
             return;
         }
         let (term, timeout_ms) = (self.term(), timeout_ms(&action));
-        effects.push(Effect::Order(
+        effects.push(Effect::SendCommand(
             node,
             Arc::new(ActionCommand {
                 term,
@@ -202,10 +202,10 @@ impl CoordinatorMachine {
                     return;
                 }
                 if let (false, Some(id)) = (action.by_cib, executor) {
-                    let request = NodeLevelAction::Forget(rsc.clone());
+                    let request = NodeLevelAction::DeleteHistory(rsc.clone());
                     effects.push(match action.router {
-                        Some(_) => Effect::Through(id, name, key, request),
-                        None => Effect::Tell(id, key, request),
+                        Some(_) => Effect::SendRemoteRequest(id, name, key, request),
+                        None => Effect::SendRequest(id, key, request),
                     });
                 }
                 let uuid = action

@@ -36,7 +36,7 @@ impl CoordinatorMachine {
         }
         for block in decision.new_blocks(&cib) {
             let (cause, remedy) = (block.cause(), block.remedy());
-            effects.push(Effect::Say(format!("a stop failed, but {cause}: {remedy}")));
+            effects.push(Effect::Log(format!("a stop failed, but {cause}: {remedy}")));
         }
         for history in &decision.corrected {
             commands.extend(self.forget_rejection(history, effects));
@@ -48,7 +48,7 @@ impl CoordinatorMachine {
     /// Does what `crm resource refresh` does, for a resource that never ran on the node.
     fn forget_rejection(&self, history: &History<'_>, effects: &mut Vec<Effect>) -> Vec<Command> {
         let (resource, node) = (history.resource, history.node);
-        effects.push(Effect::Say(format!(
+        effects.push(Effect::Log(format!(
             "{resource} has been changed or deleted: clearing its failure on {node}"
         )));
         if let Some(id) = self.membership.id_of(&node.into()) {
@@ -58,10 +58,10 @@ impl CoordinatorMachine {
                 target_rc: 0,
                 uuid: self.uuid.clone(),
             };
-            effects.push(Effect::Tell(
+            effects.push(Effect::SendRequest(
                 id,
                 key,
-                NodeLevelAction::Forget(resource.into()),
+                NodeLevelAction::DeleteHistory(resource.into()),
             ));
         }
         let identity = NodeIdentity::new(history.node_id, node);

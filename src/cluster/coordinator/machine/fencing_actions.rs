@@ -49,7 +49,7 @@ impl CoordinatorMachine {
         if self.unfences_a_fencing_target(at, action) || self.only_delays_local_stops(at, action) {
             self.confirm(at);
         } else if self.unfences_a_locked_out_node(action) {
-            effects.push(Effect::Say(format!(
+            effects.push(Effect::Log(format!(
                 "skipped unfencing of {target}: it has not rebooted since its fabric fencing"
             )));
             self.fail(at);
@@ -77,7 +77,7 @@ impl CoordinatorMachine {
         t.fencing_targets.insert(action.id, fencing_target);
         let timeout_ms = t.execution.graph.fencing_timeout.ms;
         let fence_action = action.fencing_op().unwrap_or(FenceAction::Reboot);
-        effects.push(Effect::Say(format!(
+        effects.push(Effect::Log(format!(
             "requesting fencing of node {target} ({fence_action})"
         )));
         effects.push(Effect::Fence {
@@ -105,7 +105,7 @@ impl CoordinatorMachine {
         };
         let fencing = self.in_flight().filter(|(at, _)| is_requested(at));
         let targets = fencing.filter_map(|(_, it)| Some(it.node.as_ref()?.name.clone()));
-        effects.extend(targets.map(Effect::Withdraw));
+        effects.extend(targets.map(Effect::WithdrawFencing));
     }
 
     /// Returns the write that makes the policy unfence a node again if it returns before its fencing
@@ -162,7 +162,7 @@ impl CoordinatorMachine {
         delegate: &str,
         effects: &mut Vec<Effect>,
     ) {
-        effects.push(Effect::Withdraw(node.clone()));
+        effects.push(Effect::WithdrawFencing(node.clone()));
         // An operator confirms because the device hangs, so its result is not awaited.
         if delegate == join::OPERATOR_DELEGATE {
             let own = (self.in_flight()).filter(|(_, it)| fenced_node(it) == Some(node));
@@ -212,7 +212,7 @@ impl CoordinatorMachine {
     }
 
     fn hand_over(&mut self, now: Mono, at: ActionRef, effects: &mut Vec<Effect>) {
-        effects.push(Effect::Say(
+        effects.push(Effect::Log(
             "this node is to be fenced: handing over leadership first".into(),
         ));
         effects.push(Effect::HandOver);
@@ -253,7 +253,7 @@ impl CoordinatorMachine {
             // The node has rejoined with a new incarnation, either before or after the fencing. Do
             // not record it as fenced: the join has already cleared the targeted incarnation's
             // history. The fencing may also have killed the new incarnation; see `late_fencing`.
-            effects.push(Effect::Say(format!(
+            effects.push(Effect::Log(format!(
                 "{name} was fenced by {delegate} and has rejoined with a new incarnation"
             )));
             if !is_unfencing {
@@ -261,7 +261,7 @@ impl CoordinatorMachine {
             }
             self.confirm(at);
         } else if is_unfencing {
-            effects.push(Effect::Say(format!(
+            effects.push(Effect::Log(format!(
                 "{name} has been unfenced by {delegate}"
             )));
             let commands =
@@ -310,7 +310,7 @@ impl CoordinatorMachine {
             }
         };
         self.fail(at);
-        effects.push(Effect::Say(format!("fencing {name} failed: {reason}")));
+        effects.push(Effect::Log(format!("fencing {name} failed: {reason}")));
         // The node stays up, so any removal of its history is someone else's cleanup.
         let t = self.transition_mut(at);
         t.downed.retain(|it| !action.downed.contains(it));

@@ -54,7 +54,7 @@ impl CoordinatorMachine {
 
     fn assert_effect(&self, effect: &Effect) {
         match effect {
-            Effect::Order(node, command) => {
+            Effect::SendCommand(node, command) => {
                 let is_own = *node == self.settings.me;
                 assert!(
                     self.authority == CommandAuthority::Leader(command.term)
@@ -75,7 +75,7 @@ impl CoordinatorMachine {
                 CommandAuthority::Leader(*term),
                 "only the leader fences, in its current term"
             ),
-            Effect::Condemn(..) => assert!(self.is_leader(), "only the leader denies leases"),
+            Effect::DenyLease(..) => assert!(self.is_leader(), "only the leader denies leases"),
             _ => {}
         }
     }

@@ -22,7 +22,7 @@ impl CoordinatorMachine {
         let removed = (self.membership.member_ids()).filter(|id| !members.contains_key(id));
         for id in removed.collect::<Vec<_>>() {
             // A node is removed only once it runs nothing, and it can report no further result.
-            effects.push(Effect::Life(id, None));
+            effects.push(Effect::TargetIncarnation(id, None));
             self.fail_actions_on_node(id, false, effects);
             self.operations.suspend_node(id);
         }
@@ -38,15 +38,15 @@ impl CoordinatorMachine {
                     self.on_new_incarnation(id, incarnation);
                     self.ensure_live_nodes(effects);
                 }
-                effects.push(Effect::Life(id, Some(incarnation)));
+                effects.push(Effect::TargetIncarnation(id, Some(incarnation)));
                 self.on_responding(id, &previous, effects);
             }
             // The same incarnation may respond again and then execute the commands it was sent.
             PeerLiveness::Suspect { .. } | PeerLiveness::Silent { .. } => {}
-            PeerLiveness::Expired => effects.push(Effect::Life(id, None)),
+            PeerLiveness::Expired => effects.push(Effect::TargetIncarnation(id, None)),
         }
         let name = self.membership.name_of(id);
-        effects.extend(describe_change(&name, previous.liveness, peer).map(Effect::Say));
+        effects.extend(describe_change(&name, previous.liveness, peer).map(Effect::Log));
         if self.is_leader() && !seeded(Bug::LostOrdersKept) {
             self.review_commands(id, previous.liveness, peer, effects);
         }
@@ -84,7 +84,7 @@ impl CoordinatorMachine {
                     && !proven
                     && proof == LossProof::Nothing
                 {
-                    effects.push(Effect::Say(format!(
+                    effects.push(Effect::Log(format!(
                         "{name} may still run resources: if it is off, run `crm node clearstate {name}`"
                     )));
                 }
@@ -113,10 +113,10 @@ impl CoordinatorMachine {
         ) {
             self.fencing.clear_failures(&name);
             self.cancel_unrequested_fencing(&name, effects);
-            effects.push(Effect::Withdraw(name.clone()));
+            effects.push(Effect::WithdrawFencing(name.clone()));
         }
         if self.awaits_reboot(id) {
-            effects.push(Effect::Say(format!(
+            effects.push(Effect::Log(format!(
                 "{name} is not allowed to rejoin: it was cut off from its storage and has not \
                  rebooted since. Reboot it, or stop its resources and its daemon and run `crm \
                  node clearstate {name}`"

@@ -105,7 +105,7 @@ impl CoordinatorMachine {
             _ => Command::transaction(commands),
         };
         let (message, abort) = change.unzip();
-        effects.extend(message.map(Effect::Say));
+        effects.extend(message.map(Effect::Log));
         self.write(WritePurpose::Membership(id), command, effects);
         if let Some(text) = abort {
             self.abort(Abort::restart(text), name.as_str(), effects);

@@ -166,7 +166,7 @@ impl CoordinatorMachine {
                         "bring {node} back, fence it, or switch it off and run `crm node clearstate {node}`"
                     ),
                 };
-                effects.push(Effect::Say(format!(
+                effects.push(Effect::Log(format!(
                     "{} is blocked: {resource} may still be active on {node}; {remedy}",
                     action.describe()
                 )));

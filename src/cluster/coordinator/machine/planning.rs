@@ -116,7 +116,7 @@ impl CoordinatorMachine {
         let relations = Relations::read(request.earlier.iter().chain(configuration));
         let deferred = self.find_deferred(request, &graph, &relations);
         self.waves.update(plan, &graph, &request.outstanding);
-        effects.extend(describe_waits(&graph, &deferred, &request.outstanding).map(Effect::Say));
+        effects.extend(describe_waits(&graph, &deferred, &request.outstanding).map(Effect::Log));
         let admitted = || graph.actions().filter(|it| !deferred.contains_key(&it.id));
         let is_beside_others = !request.outstanding.is_empty();
         if is_beside_others
@@ -137,12 +137,12 @@ impl CoordinatorMachine {
         if let Some(wait_ms) = self.repeats.record_plan(&graph, request.reason) {
             let wait_s = wait_ms / 1000;
             let text = format!("transition made no progress; retrying in {wait_s} s: {summary}");
-            effects.push(Effect::Say(text));
+            effects.push(Effect::Log(text));
             return self.schedule.recheck_by(now.plus(wait_ms));
         }
         self.next_transition += 1;
         let number = self.next_transition;
-        effects.push(Effect::Say(format!("transition {number}: {summary}")));
+        effects.push(Effect::Log(format!("transition {number}: {summary}")));
         let delayed = self.delay_restarts(now, admitted(), effects);
         let mut execution = GraphExecution::new(graph, |it| self.waves.of(it));
         deferred.into_keys().for_each(|id| execution.defer(id));
@@ -180,7 +180,7 @@ impl CoordinatorMachine {
         let delayed = actions.filter_map(|action| {
             let ms = restart_backoff::remaining_ms(&facts, action)?;
             let (start, wait) = (action.describe(), crate::terms::span::readable(ms));
-            effects.push(Effect::Say(format!(
+            effects.push(Effect::Log(format!(
                 "{start} waits {wait} (restart-backoff)"
             )));
             Some((action.id, now.plus(ms)))

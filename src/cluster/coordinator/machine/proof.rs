@@ -119,7 +119,7 @@ impl CoordinatorMachine {
         let (id, delegate) = (proof.node, &proof.delegate);
         let name = self.membership.name_of(id);
         effects.push(match source {
-            ProofSource::Late => Effect::Say(format!(
+            ProofSource::Late => Effect::Log(format!(
                 "{name} is lost right after its fencing by {delegate}, which had not completed \
                  when it rejoined"
             )),
@@ -133,10 +133,10 @@ impl CoordinatorMachine {
         };
         if let Some(incarnation) = proof.incarnation.filter(|_| !is_forgotten) {
             self.membership.mark_fenced(id, incarnation);
-            effects.push(Effect::Condemn(id, incarnation));
+            effects.push(Effect::DenyLease(id, incarnation));
             // Drop undelivered commands now instead of at lease expiry, which may be much later.
             if (self.membership.incarnation(id)).is_none_or(|newest| newest == incarnation) {
-                effects.push(Effect::Life(id, None));
+                effects.push(Effect::TargetIncarnation(id, None));
             }
         }
         join::fenced_commands(&state_id, &name, proof.incarnation, delegate)
@@ -191,12 +191,12 @@ impl CoordinatorMachine {
         for (id, incarnation) in self.membership.alive() {
             let fenced = join::state_of(&self.cib, id).and_then(|it| it.get("fenced-incarnation"));
             if fenced.is_some_and(|fenced| fenced == incarnation.to_string()) {
-                effects.push(Effect::Condemn(id, incarnation));
+                effects.push(Effect::DenyLease(id, incarnation));
             }
         }
     }
 }
 
 pub(super) fn fenced_message(node: &NodeName, delegate: &str) -> Effect {
-    Effect::Say(format!("{node} has been fenced by {delegate}"))
+    Effect::Log(format!("{node} has been fenced by {delegate}"))
 }

@@ -87,7 +87,7 @@ impl CoordinatorMachine {
             }
         }
         let resources: Vec<&str> = due.iter().map(|owner| owner.resource()).collect();
-        effects.push(Effect::Say(format!(
+        effects.push(Effect::Log(format!(
             "the {lease} of {name} has expired and the node has had time to stop its \
              resources: {} may be recovered",
             resources.join(", ")

@@ -151,7 +151,7 @@ impl CoordinatorMachine {
         // The policy engine does not see a notification's result, so it would repeat the same plan.
         let failed = entry.failed() && entry.op.task != Verb::Notify && !seeded(Bug::FailedIsDone);
         let operation = format!("{} on {name}", entry.op);
-        effects.push(Effect::Say(format_result(&operation, entry)));
+        effects.push(Effect::Log(format_result(&operation, entry)));
         // A connection resource has the same name as its remote node.
         if failed && entry.op.task == Verb::Monitor && entry.op.interval_ms > 0 {
             self.fail_actions_on_remote(&NodeName::from(entry.op.rsc.as_str()), effects);

@@ -55,7 +55,7 @@ impl CoordinatorMachine {
             // The coordinator's own node shuts down last. // rules/cluster §12.3
             match id == self.settings.me {
                 true => self.transition_mut(at).deferred_shutdown = Some(key),
-                false => effects.push(Effect::Tell(id, key, NodeLevelAction::Shutdown)),
+                false => effects.push(Effect::SendRequest(id, key, NodeLevelAction::Shutdown)),
             }
         }
     }

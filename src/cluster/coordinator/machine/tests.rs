@@ -100,24 +100,24 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Plan { plan, .. } => self.plan_requests.push(plan),
-                Effect::Order(_, command) => self.commands.push(command),
+                Effect::SendCommand(_, command) => self.commands.push(command),
                 Effect::Fence { key, target, .. } => self.fenced.push((key, target.to_string())),
-                Effect::Tell(node, _, request) => self.node_requests.push((node, request)),
-                Effect::Through(host, node, _, request) => {
+                Effect::SendRequest(node, _, request) => self.node_requests.push((node, request)),
+                Effect::SendRemoteRequest(host, node, _, request) => {
                     self.remote_requests.push((host, node, request))
                 }
-                Effect::Say(text) => self.messages.push(text),
+                Effect::Log(text) => self.messages.push(text),
                 Effect::Write(id, command) => match &mut self.delayed_writes {
                     Some(in_progress) => in_progress.push((id, command)),
                     None => self.commit(id, &command),
                 },
-                Effect::Condemn(id, incarnation) => self.denied_leases.push((id, incarnation)),
+                Effect::DenyLease(id, incarnation) => self.denied_leases.push((id, incarnation)),
                 Effect::Settled { .. }
-                | Effect::Walked { .. }
-                | Effect::Life(..)
-                | Effect::Withdraw(_)
+                | Effect::TransitionEnded { .. }
+                | Effect::TargetIncarnation(..)
+                | Effect::WithdrawFencing(_)
                 | Effect::HandOver
-                | Effect::Heard => {}
+                | Effect::AuthorityAcknowledged => {}
             }
         }
     }
@@ -510,9 +510,9 @@ fn repeated_identical_plan_backs_off() {
     assert_eq!(commands, 3);
     w.plan(vec![run(1, "start", 1, &[])]);
     assert_eq!(w.commands.len(), commands, "{:?}", w.messages);
-    let picture = w.machine.status();
-    assert!(!picture.busy);
-    assert_eq!(picture.in_vain, ["vip_start_0 on h1"]);
+    let status = w.machine.status();
+    assert!(!status.busy);
+    assert_eq!(status.repeating_actions, ["vip_start_0 on h1"]);
     let plans_before = w.plan_requests.len();
     w.now = w.now.plus(10_000);
     w.step(Event::Tick);
@@ -526,7 +526,7 @@ fn repeated_identical_plan_backs_off() {
     let command = Arc::clone(w.commands.last().expect("a command was sent"));
     w.result(&command, 0);
     w.plan(vec![]);
-    assert!(w.machine.status().in_vain.is_empty());
+    assert!(w.machine.status().repeating_actions.is_empty());
 }
 
 #[test]
@@ -571,7 +571,7 @@ fn delete_clears_orphan_history_without_running_agent() {
     assert_eq!(w.commands.len(), 1, "only the stop runs an agent");
     assert_eq!(
         w.node_requests,
-        [(NodeId(2), NodeLevelAction::Forget("vip".into()))]
+        [(NodeId(2), NodeLevelAction::DeleteHistory("vip".into()))]
     );
     assert!(!history(&w));
     w.plan(vec![]);
@@ -585,9 +585,9 @@ fn rejected_command_triggers_replan() {
     w.plan(vec![run(1, "start", 2, &[]), run(2, "start", 3, &[])]);
     let (start, other) = (Arc::clone(&w.commands[0]), Arc::clone(&w.commands[1]));
     let plans_before = w.plan_requests.len();
-    let not_done = |command: &ActionCommand| Event::NotDone {
+    let not_done = |command: &ActionCommand| Event::CommandRejected {
         key: command.key.clone(),
-        why: "vip_start_0: the node leaves".into(),
+        reason: "vip_start_0: the node leaves".into(),
     };
     w.step(not_done(&start));
     w.plan(vec![run(1, "start", 1, &[])]);
@@ -609,9 +609,9 @@ fn commands_that_keep_being_rejected_are_retried_after_a_pause() {
     let reject_next = |w: &mut World| {
         w.plan(vec![run(1, "start", 2, &[])]);
         let plans_before = w.plan_requests.len();
-        w.step(Event::NotDone {
+        w.step(Event::CommandRejected {
             key: w.commands.last().unwrap().key.clone(),
-            why: "no connection".into(),
+            reason: "no connection".into(),
         });
         w.plan_requests.len() > plans_before
     };
@@ -713,7 +713,10 @@ fn new_coordinator_queries_pending_operations() {
         PeerLiveness::Alive { incarnation: 20 },
     ));
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Account(op))]);
+    assert_eq!(
+        w.node_requests,
+        [(NodeId(2), NodeLevelAction::ReportOutcome(op))]
+    );
 }
 
 #[test]
@@ -722,9 +725,12 @@ fn missed_changes_query_in_flight_commands_without_abandoning_them() {
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
     let (plans_before, start) = (w.plan_requests.len(), Arc::clone(&w.commands[0]));
-    w.step(Event::Missed);
+    w.step(Event::ChangesMissed);
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Account(op))]);
+    assert_eq!(
+        w.node_requests,
+        [(NodeId(2), NodeLevelAction::ReportOutcome(op))]
+    );
     w.plan(vec![run(1, "start", 1, &[])]);
     assert_eq!(w.commands.len(), 1, "the command is still in flight");
     w.result(&start, 0);

@@ -190,7 +190,7 @@ impl CoordinatorMachine {
             Some(first) => {
                 let (text, colon) = (abort.text, if detail.is_empty() { "" } else { ": " });
                 let text = format!("transition {number} aborted: {text}{colon}{detail}");
-                effects.push(Effect::Say(text));
+                effects.push(Effect::Log(text));
                 *first = Some(abort);
             }
             None => {}
@@ -307,7 +307,7 @@ impl CoordinatorMachine {
     fn finish(&mut self, number: i64, now: Mono, effects: &mut Vec<Effect>) {
         let t = (self.transitions.remove(&number)).expect("the transition is running");
         let is_complete = t.execution.is_complete();
-        effects.push(Effect::Walked {
+        effects.push(Effect::TransitionEnded {
             result: match (&t.abort, is_complete) {
                 (Some(_), _) => "aborted",
                 (None, true) => "complete",
@@ -321,9 +321,9 @@ impl CoordinatorMachine {
         }
         self.repeats.record_outcome(false);
         let outcome = if is_complete { "complete" } else { "stopped" };
-        effects.push(Effect::Say(format!("transition {number} {outcome}")));
+        effects.push(Effect::Log(format!("transition {number} {outcome}")));
         if let Some(key) = t.deferred_shutdown {
-            effects.push(Effect::Tell(
+            effects.push(Effect::SendRequest(
                 self.settings.me,
                 key,
                 NodeLevelAction::Shutdown,

@@ -176,10 +176,12 @@ impl CoordinatorMachine {
                 continue;
             };
             let key = self.transition_key(at, action);
-            let request = NodeLevelAction::Account(op);
+            let request = NodeLevelAction::ReportOutcome(op);
             effects.push(match (&action.router, &action.node) {
-                (Some(_), Some(remote)) => Effect::Through(node, remote.name.clone(), key, request),
-                _ => Effect::Tell(node, key, request),
+                (Some(_), Some(remote)) => {
+                    Effect::SendRemoteRequest(node, remote.name.clone(), key, request)
+                }
+                _ => Effect::SendRequest(node, key, request),
             });
         }
         if self.authority != CommandAuthority::None {
@@ -192,10 +194,10 @@ impl CoordinatorMachine {
     /// may never have reached the node.
     pub(super) fn query_pending_operations(&self, id: NodeId, effects: &mut Vec<Effect>) {
         for (op, key) in self.operations.outstanding_on(id) {
-            effects.push(Effect::Tell(
+            effects.push(Effect::SendRequest(
                 id,
                 key.clone(),
-                NodeLevelAction::Account(op.clone()),
+                NodeLevelAction::ReportOutcome(op.clone()),
             ));
         }
         let resources = join::state_of(&self.cib, id)
@@ -208,10 +210,10 @@ impl CoordinatorMachine {
                 if !self.operations.is_outstanding(&entry.key)
                     && self.find_in_flight(&entry.key).is_none()
                 {
-                    effects.push(Effect::Tell(
+                    effects.push(Effect::SendRequest(
                         id,
                         entry.key,
-                        NodeLevelAction::Account(entry.op),
+                        NodeLevelAction::ReportOutcome(entry.op),
                     ));
                 }
             }
@@ -230,8 +232,8 @@ impl CoordinatorMachine {
         if let Ok(id) = node.parse().map(NodeId)
             && self.membership.is_alive(id)
         {
-            let request = NodeLevelAction::Account(entry.op.clone());
-            effects.push(Effect::Tell(id, entry.key.clone(), request));
+            let request = NodeLevelAction::ReportOutcome(entry.op.clone());
+            effects.push(Effect::SendRequest(id, entry.key.clone(), request));
         }
     }
 }

@@ -27,22 +27,22 @@ impl Machine {
             return;
         }
         match effect {
-            CoordinatorEffect::Heard => {
+            CoordinatorEffect::AuthorityAcknowledged => {
                 self.unacknowledged_authorities = self.unacknowledged_authorities.saturating_sub(1)
             }
             // Forward the incarnation here, so that it stays in order with the coordinator's other
             // effects. If the incarnation came directly from the failure detector, it could
             // overtake queued commands that were meant for the previous incarnation.
-            CoordinatorEffect::Life(node, incarnation) => {
+            CoordinatorEffect::TargetIncarnation(node, incarnation) => {
                 effects.push(Effect::TargetIncarnation(node, incarnation))
             }
-            CoordinatorEffect::Order(node, action_command) => {
+            CoordinatorEffect::SendCommand(node, action_command) => {
                 self.dispatch_graph_action(node, &action_command, effects)
             }
-            CoordinatorEffect::Tell(node, key, node_action) => {
+            CoordinatorEffect::SendRequest(node, key, node_action) => {
                 self.dispatch_node_action(node, key, node_action, effects)
             }
-            CoordinatorEffect::Through(host, node, key, node_action) => {
+            CoordinatorEffect::SendRemoteRequest(host, node, key, node_action) => {
                 if let Some(command) = convert::node_action_command(self.term(), key, node_action) {
                     self.send_via_connection_host(host, node, self.term(), command, effects);
                 }
@@ -64,12 +64,12 @@ impl Machine {
                 let command = Box::new(fencer::Command::Fence(request));
                 effects.push(Effect::Fencer(fencer::Event::Command(command)));
             }
-            CoordinatorEffect::Withdraw(name) => {
+            CoordinatorEffect::WithdrawFencing(name) => {
                 effects.push(Effect::Fencer(fencer::Event::Withdraw(name)))
             }
             CoordinatorEffect::HandOver if self.uses_overlay => {}
             CoordinatorEffect::HandOver => effects.push(Effect::HandOver),
-            CoordinatorEffect::Condemn(node, incarnation) => {
+            CoordinatorEffect::DenyLease(node, incarnation) => {
                 let event = presence::Event::Condemned(node, incarnation);
                 effects.push(Effect::Presence(event));
             }
@@ -79,8 +79,8 @@ impl Machine {
                     format!("nothing to do after transition {transition}: the cluster is stable");
                 effects.push(Effect::Log(tracing::Level::INFO, text));
             }
-            CoordinatorEffect::Say(text) => effects.push(Effect::Log(tracing::Level::INFO, text)),
-            CoordinatorEffect::Plan { .. } | CoordinatorEffect::Walked { .. } => {}
+            CoordinatorEffect::Log(text) => effects.push(Effect::Log(tracing::Level::INFO, text)),
+            CoordinatorEffect::Plan { .. } | CoordinatorEffect::TransitionEnded { .. } => {}
         }
     }
 
@@ -206,7 +206,7 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         for key in reports::completed_actions(&reports) {
-            let done = coordinator::Event::Done(key.clone());
+            let done = coordinator::Event::ActionCompleted(key.clone());
             effects.push(Effect::Coordinator(done));
         }
         for (key, reason) in reports::rejected_actions(&reports) {

@@ -237,7 +237,10 @@ impl Machine {
         {
             let by = record.delegate.unwrap_or_else(|| "a fence device".into());
             let target = record.target;
-            let event = coordinator::Event::FencedOutside { target, by };
+            let event = coordinator::Event::FencingNotice {
+                target,
+                delegate: by,
+            };
             effects.push(Effect::Coordinator(event));
         }
         self.report_renewing_nodes(effects);

@@ -83,7 +83,7 @@ impl Machine {
             }
             presence::Effect::AddressesEnded => self.report_lease_lapses(now, effects),
             presence::Effect::Pledged(id, expiry_policy) => {
-                let event = coordinator::Event::Pledged(id, expiry_policy);
+                let event = coordinator::Event::ExpiryPolicy(id, expiry_policy);
                 effects.push(Effect::Coordinator(event));
             }
             presence::Effect::Majority(true) => {

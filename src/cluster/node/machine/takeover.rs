@@ -297,7 +297,7 @@ impl Machine {
             if owners.any(|it| {
                 lapse.exceeds_stop_budget(it) || lapse.short_lease_exceeds_stop_budget(it)
             }) {
-                effects.push(Effect::Coordinator(coordinator::Event::Lapsed(
+                effects.push(Effect::Coordinator(coordinator::Event::LeaseLapsed(
                     proof.node, lapse,
                 )));
             }

@@ -92,7 +92,7 @@ impl Node {
         node.now.presence.peers = vec![(NodeId(2), alive, 0), (NodeId(3), expired, 5_000)];
         node.step(leadership_event(4));
         node.step(Event::CaughtUp(Term(4)));
-        node.step(Event::Coordinator(CoordinatorEffect::Heard));
+        node.step(Event::Coordinator(CoordinatorEffect::AuthorityAcknowledged));
         assert_eq!(node.machine.authority(), CommandAuthority::Leader(Term(4)));
         node
     }
@@ -320,7 +320,7 @@ fn effects_of_previous_authority_are_discarded() {
         node.effects_of(write(2)).is_empty(),
         "the write was decided under the previous authority"
     );
-    node.step(Event::Coordinator(CoordinatorEffect::Heard));
+    node.step(Event::Coordinator(CoordinatorEffect::AuthorityAcknowledged));
     let emitted = node.effects_of(write(3));
     assert!(
         emitted.last().unwrap().starts_with("coordinator: Written"),

@@ -157,9 +157,9 @@ impl Machine {
         }
         if !is_down {
             let (target, by) = (member.name.clone(), loss.by.clone());
-            effects.push(Effect::Coordinator(coordinator::Event::FencedOutside {
+            effects.push(Effect::Coordinator(coordinator::Event::FencingNotice {
                 target,
-                by,
+                delegate: by,
             }));
         }
         // Planning waits for each member's state, and the failure detector first gives a daemon that

@@ -20,7 +20,7 @@ fn command_targets_incarnation_known_at_decision_time() {
         peer(PeerLiveness::Alive { incarnation: 21 }),
     );
     let target_incarnation = |effect: &Effect| match effect {
-        Effect::Life(id, target_incarnation) => Some((*id, *target_incarnation)),
+        Effect::TargetIncarnation(id, target_incarnation) => Some((*id, *target_incarnation)),
         _ => None,
     };
     assert_eq!(
@@ -41,7 +41,7 @@ fn command_targets_incarnation_known_at_decision_time() {
     );
     let (mut w, key) = World::fencing_h2();
     let result = Ok("power".into());
-    let emitted = effects(&mut w.machine, Event::Fenced { key, result });
+    let emitted = effects(&mut w.machine, Event::FencingResult { key, result });
     assert_eq!(
         emitted.iter().find_map(target_incarnation),
         Some((NodeId(2), None)),
@@ -61,10 +61,12 @@ fn authority_event_is_acknowledged_before_other_effects() {
     ] {
         let emitted = effects(&mut w.machine, Event::Authority(authority, w.cib.clone()));
         assert!(
-            matches!(emitted.first(), Some(Effect::Heard)),
+            matches!(emitted.first(), Some(Effect::AuthorityAcknowledged)),
             "{emitted:?}"
         );
-        let acknowledgements = emitted.iter().filter(|it| matches!(it, Effect::Heard));
+        let acknowledgements = emitted
+            .iter()
+            .filter(|it| matches!(it, Effect::AuthorityAcknowledged));
         assert_eq!(acknowledgements.count(), 1);
     }
 }

@@ -10,7 +10,7 @@ fn lead_without_h3(w: &mut World, term: u64, startup: Startup) {
         w.cib.clone(),
     ));
     for id in [1, 2] {
-        w.step(Event::Started(NodeId(id), startup));
+        w.step(Event::Startup(NodeId(id), startup));
         let incarnation = u64::from(id) << 40;
         w.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
     }

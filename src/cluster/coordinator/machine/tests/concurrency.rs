@@ -125,7 +125,7 @@ impl Cluster {
                 );
             } else if let Some((key, node)) = self.w.fenced.pop() {
                 self.begun.push(format!("fence {node}"));
-                self.w.step(Event::Fenced {
+                self.w.step(Event::FencingResult {
                     key,
                     result: Ok("h1".into()),
                 });

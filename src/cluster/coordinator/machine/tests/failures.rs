@@ -56,7 +56,7 @@ fn clearing_a_failure_keeps_one_that_is_committed_first() {
         let (mut w, monitor, clear) = monitored();
         w.result(&monitor, earlier_rc);
         w.settle();
-        w.step(Event::Missed);
+        w.step(Event::ChangesMissed);
         w.delayed_writes = Some(Vec::new());
         w.plan(vec![clear]);
         let plans = w.plan_requests.len();
@@ -78,7 +78,7 @@ fn clearing_a_monitor_failure_deletes_the_entry_of_that_monitor() {
     w.result(&monitor, 7);
     let has_entry = |w: &World| w.cib.root().find_id("vip_monitor_10000").is_some();
     w.settle();
-    w.step(Event::Missed);
+    w.step(Event::ChangesMissed);
     assert!(has_entry(&w));
     w.plan(vec![clear]);
     assert!(!has_entry(&w));

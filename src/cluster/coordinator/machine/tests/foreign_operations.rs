@@ -153,7 +153,7 @@ fn node_is_queried_about_foreign_pending_entry() {
     let op = OpKey::new("vip", "start", 0);
     assert_eq!(
         w.node_requests[requests_before..],
-        [(NodeId(2), NodeLevelAction::Account(op))]
+        [(NodeId(2), NodeLevelAction::ReportOutcome(op))]
     );
 }
 
@@ -227,7 +227,10 @@ fn abandoned_stop() -> (World, Arc<ActionCommand>) {
 fn abandoned_stop_is_awaited_when_node_responds_again() {
     let (mut w, stop) = abandoned_stop();
     let op = OpKey::new("vip", "stop", 0);
-    assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Account(op))]);
+    assert_eq!(
+        w.node_requests,
+        [(NodeId(2), NodeLevelAction::ReportOutcome(op))]
+    );
     let plans_before = w.plan_requests.len();
     w.result(&stop, 0);
     let other = Arc::clone(&w.commands[2]);
@@ -244,9 +247,9 @@ fn abandoned_stop_is_awaited_when_node_responds_again() {
 #[test]
 fn undelivered_abandoned_stop_blocks_nothing() {
     let (mut w, stop) = abandoned_stop();
-    w.step(Event::NotDone {
+    w.step(Event::CommandRejected {
         key: stop.key.clone(),
-        why: "unknown operation".into(),
+        reason: "unknown operation".into(),
     });
     w.plan(vec![start(1, "web")]);
     assert_eq!(w.commanded_resources_from(2), ["other", "web"]);

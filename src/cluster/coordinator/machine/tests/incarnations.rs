@@ -13,7 +13,7 @@ fn fencing_does_not_apply_to_later_incarnation() {
     w.plan(vec![run(1, "start", 2, &[])]);
     assert!(w.commands.is_empty(), "the device may still act");
     let plans_before = w.plan_requests.len();
-    w.step(Event::Fenced {
+    w.step(Event::FencingResult {
         key,
         result: Ok("power".into()),
     });
@@ -31,7 +31,7 @@ fn fencing_does_not_apply_to_later_incarnation() {
 fn delayed_heartbeats_are_ignored_before_fencing_is_recorded() {
     let (mut w, key) = World::fencing_h2();
     w.delayed_writes = Some(Vec::new());
-    w.step(Event::Fenced {
+    w.step(Event::FencingResult {
         key,
         result: Ok("power".into()),
     });
@@ -55,9 +55,9 @@ fn new_leader_denies_lease_to_previously_fenced_incarnation() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::FencedOutside {
+    w.step(Event::FencingNotice {
         target: "h2".into(),
-        by: "power".into(),
+        delegate: "power".into(),
     });
     w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
     w.denied_leases.clear();
@@ -78,9 +78,9 @@ fn coordinator_confirmed_as_fenced_loses_its_lease() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::FencedOutside {
+    w.step(Event::FencingNotice {
         target: "h1".into(),
-        by: "a human".into(),
+        delegate: "a human".into(),
     });
     assert_eq!(w.state("1", "fenced-incarnation").as_deref(), Some("10"));
     assert!(w.denied_leases.contains(&(NodeId(1), 10)));
@@ -114,7 +114,7 @@ fn fencing_covers_seen_but_unrecorded_incarnation() {
     assert_eq!(w.state("2", "incarnation").as_deref(), Some("20"));
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
-    w.step(Event::Fenced {
+    w.step(Event::FencingResult {
         key,
         result: Ok("power".into()),
     });
@@ -305,7 +305,7 @@ fn fenced_node_that_is_not_a_member_is_not_recorded_as_remote() {
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 7, &[])]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
     let result = Ok("h1".to_owned());
-    w.step(Event::Fenced { key, result });
+    w.step(Event::FencingResult { key, result });
     assert_eq!(w.state("7", "expected").as_deref(), Some("down"));
     assert_eq!(w.state("h7", "remote_node"), None);
 }
@@ -353,7 +353,7 @@ fn delete_action_runs_no_agent() {
     assert_eq!(w.commands.len(), 1, "{:?}", w.commands);
     assert_eq!(
         w.node_requests,
-        [(NodeId(2), NodeLevelAction::Forget("vip".to_owned()))]
+        [(NodeId(2), NodeLevelAction::DeleteHistory("vip".to_owned()))]
     );
     let forgotten = |cib: &Cib| {
         let node = cib.status()?.child_by_id("node_state", "2")?;

@@ -19,7 +19,7 @@ fn unresponsive_node_is_lost_immediately_and_recovered_after_fencing() {
         w.commands.is_empty(),
         "nothing starts before fencing succeeds"
     );
-    w.step(Event::Fenced {
+    w.step(Event::FencingResult {
         key,
         result: Ok("power".into()),
     });
@@ -46,7 +46,7 @@ fn unfencing_is_recorded() {
     w.plan(vec![on]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
     let result = Ok("scsi".into());
-    w.step(Event::Fenced { key, result });
+    w.step(Event::FencingResult { key, result });
     let digests = w.attribute("2", "#digests-all");
     assert_eq!(digests.as_deref(), Some("scsi:fence_scsi:1234,"));
     let since = w.attribute("2", "#node-unfenced");
@@ -77,14 +77,14 @@ fn fabric_fenced_node_is_not_unfenced_before_its_reboot() {
         w.lead();
         let resumed = false;
         let startup = crate::coordinator::Startup { boot, resumed };
-        w.step(Event::Started(NodeId(2), startup));
+        w.step(Event::Startup(NodeId(2), startup));
         let state = Element::new("node_state").with("id", "2");
         w.write(&Command::modify(
             "status",
             state.with(FENCED_BOOT_ID_ATTRIBUTE, "5"),
         ));
         w.settle();
-        w.step(Event::Missed);
+        w.step(Event::ChangesMissed);
         w.plan(vec![unfencing(1)]);
         w.fenced.len()
     };
@@ -103,7 +103,7 @@ fn locked_out_node_without_quorum_probes_but_starts_nothing() {
         w.step(Event::Authority(alone, w.cib.clone()));
         let resumed = false;
         let startup = crate::coordinator::Startup { boot, resumed };
-        w.step(Event::Started(NodeId(1), startup));
+        w.step(Event::Startup(NodeId(1), startup));
         let (mut on, next) = (unfencing(1), run(2, task, 1, &[1]));
         on.action.node.clone_from(&next.action.node);
         w.plan(vec![on, next]);
@@ -121,15 +121,15 @@ fn fabric_fencing_locks_out_a_node_that_has_lost_its_unfencing_attribute() {
     w.lead();
     let (boot, resumed) = (5, false);
     let startup = crate::coordinator::Startup { boot, resumed };
-    w.step(Event::Started(NodeId(2), startup));
+    w.step(Event::Startup(NodeId(2), startup));
     let complete = |w: &mut World, action| {
         w.plan(vec![action]);
         let (key, _) = w.fenced.pop().expect("a request");
         let result = Ok("h1".to_owned());
-        w.step(Event::Fenced { key, result });
+        w.step(Event::FencingResult { key, result });
     };
     w.settle();
-    w.step(Event::Missed);
+    w.step(Event::ChangesMissed);
     complete(&mut w, unfencing(1));
     let identity = NodeIdentity::new(2, "h2");
     let delete = crate::cib::status::attribute::set(&identity, None, "#node-unfenced", None);
@@ -145,7 +145,7 @@ fn restarted_daemon_does_not_join_while_its_fabric_fencing_is_being_recorded() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     let (boot, resumed) = (5, false);
-    w.step(Event::Started(
+    w.step(Event::Startup(
         NodeId(2),
         crate::coordinator::Startup { boot, resumed },
     ));
@@ -160,7 +160,7 @@ fn restarted_daemon_does_not_join_while_its_fabric_fencing_is_being_recorded() {
 
     w.delayed_writes = Some(Vec::new());
     let result = Ok("h1".to_owned());
-    w.step(Event::Fenced { key, result });
+    w.step(Event::FencingResult { key, result });
     w.step(Event::Peer(
         NodeId(2),
         PeerLiveness::Alive { incarnation: 21 },
@@ -176,7 +176,7 @@ fn node_that_is_fabric_fenced_after_its_shutdown_is_locked_out() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     let (boot, resumed) = (5, false);
-    w.step(Event::Started(
+    w.step(Event::Startup(
         NodeId(2),
         crate::coordinator::Startup { boot, resumed },
     ));
@@ -196,7 +196,7 @@ fn node_that_is_fabric_fenced_after_its_shutdown_is_locked_out() {
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
     let result = Ok("h1".to_owned());
-    w.step(Event::Fenced { key, result });
+    w.step(Event::FencingResult { key, result });
     assert_eq!(w.state("2", FENCED_BOOT_ID_ATTRIBUTE).as_deref(), Some("5"));
 }
 
@@ -208,7 +208,8 @@ fn leader_that_loses_its_majority_withdraws_its_fencing() {
         Vec::new(),
     );
     w.machine.step(w.now, 0, event, &mut effects);
-    let is_withdrawal = |it: &Effect| matches!(it, Effect::Withdraw(node) if node.as_str() == "h2");
+    let is_withdrawal =
+        |it: &Effect| matches!(it, Effect::WithdrawFencing(node) if node.as_str() == "h2");
     assert!(effects.iter().any(is_withdrawal));
 }
 
@@ -217,13 +218,17 @@ fn fencing_that_has_succeeded_is_not_withdrawn() {
     let (mut w, key) = World::fencing_h2();
     w.delayed_writes = Some(Vec::new());
     let result = Ok("h1".to_owned());
-    w.step(Event::Fenced { key, result });
+    w.step(Event::FencingResult { key, result });
     let (event, mut effects) = (
         Event::Authority(CommandAuthority::None, w.cib.clone()),
         Vec::new(),
     );
     w.machine.step(w.now, 0, event, &mut effects);
-    assert!(!effects.iter().any(|it| matches!(it, Effect::Withdraw(_))));
+    assert!(
+        !effects
+            .iter()
+            .any(|it| matches!(it, Effect::WithdrawFencing(_)))
+    );
 }
 
 /// Returns a cluster with delayed writes that has planned to fence h2, which was unfenced.
@@ -275,9 +280,9 @@ fn fabric_fencing_is_planned_again_if_its_write_fails() {
 #[test]
 fn external_fencing_replaces_fabric_fencing_that_is_not_requested_yet() {
     let mut w = planned_fabric_fencing();
-    w.step(Event::FencedOutside {
+    w.step(Event::FencingNotice {
         target: "h2".into(),
-        by: "h3".into(),
+        delegate: "h3".into(),
     });
     w.commit_delayed_writes();
     assert!(w.fenced.is_empty());
@@ -309,7 +314,7 @@ fn failed_fencing_blocks_recovery_and_is_retried() {
             run(2, "start", 3, &[1]),
         ]);
         let (key, _) = w.fenced.pop().expect("fencing was requested");
-        w.step(Event::Fenced {
+        w.step(Event::FencingResult {
             key,
             result: Err(FencingFailureReason::Failed("timed out".into())),
         });
@@ -335,7 +340,7 @@ fn impossible_fencing_delays_nothing_that_is_independent_of_it() {
         ]);
         let (plans, (key, _)) = (w.plan_requests.len(), w.fenced.remove(0));
         let result = Err(FencingFailureReason::NoDevice("none".into()));
-        w.step(Event::Fenced { key, result });
+        w.step(Event::FencingResult { key, result });
         for _ in 0..2 {
             let command = w.commands.remove(0);
             w.result(&command, 0);
@@ -360,7 +365,7 @@ fn cleanup_during_an_impossible_fencing_causes_a_plan() {
     let rsc = probe.action.rsc.as_ref().expect("it has a resource");
     w.write(&crate::cib::status::record::cleaned(&node, &rsc.id));
     let result = Err(FencingFailureReason::NoDevice("none".into()));
-    w.step(Event::Fenced { key, result });
+    w.step(Event::FencingResult { key, result });
     assert_eq!(w.plan_requests.len(), plans + 1);
 }
 
@@ -414,7 +419,7 @@ fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
             watchdog_ms,
             disks: Disks::NONE,
         };
-        Event::Pledged(NodeId(2), expiry_policy)
+        Event::ExpiryPolicy(NodeId(2), expiry_policy)
     };
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
@@ -455,13 +460,13 @@ fn sbd_disks_apply_only_to_reporting_incarnation() {
     };
     let watched_disks =
         |w: &World| join::state_of(&w.cib, NodeId(2)).and_then(join::watched_sbd_disks);
-    w.step(Event::Pledged(NodeId(2), expiry_policy(Disks::NONE)));
+    w.step(Event::ExpiryPolicy(NodeId(2), expiry_policy(Disks::NONE)));
     assert_eq!(
         w.state("2", "sbd-disks"),
         None,
         "most nodes have no such disks"
     );
-    w.step(Event::Pledged(NodeId(2), expiry_policy(disks)));
+    w.step(Event::ExpiryPolicy(NodeId(2), expiry_policy(disks)));
     let (incarnation, recorded) = watched_disks(&w).expect("h2 has an incarnation");
     assert_eq!(recorded, disks);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
@@ -498,7 +503,7 @@ fn have_watchdog_follows_node_reports() {
             watchdog_ms: 0,
             disks: Disks::NONE,
         };
-        w.step(Event::Pledged(NodeId(id), expiry_policy));
+        w.step(Event::ExpiryPolicy(NodeId(id), expiry_policy));
     }
     assert_eq!(option_values(&w), ["false"]);
     let expiry_policy = LeaseExpiryPolicy {
@@ -506,7 +511,7 @@ fn have_watchdog_follows_node_reports() {
         watchdog_ms: 5_000,
         disks: Disks::NONE,
     };
-    w.step(Event::Pledged(NodeId(3), expiry_policy));
+    w.step(Event::ExpiryPolicy(NodeId(3), expiry_policy));
     assert_eq!(option_values(&w), ["true"]);
 }
 
@@ -517,16 +522,16 @@ fn manual_fencing_confirmation_is_proof() {
     w.plan(vec![]);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     let by = || "a human".to_owned();
-    w.step(Event::FencedOutside {
+    w.step(Event::FencingNotice {
         target: "h2".into(),
-        by: by(),
+        delegate: by(),
     });
     assert_eq!(w.state("2", "expected").as_deref(), Some("down"));
     assert_eq!(w.state("2", "proof").as_deref(), Some("a human"));
     let version = w.cib.version();
-    w.step(Event::FencedOutside {
+    w.step(Event::FencingNotice {
         target: "h2".into(),
-        by: by(),
+        delegate: by(),
     });
     assert_eq!(
         w.cib.version(),

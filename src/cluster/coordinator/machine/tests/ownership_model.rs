@@ -80,7 +80,7 @@ impl Case {
             watchdog_ms: 0,
             disks: Disks::NONE,
         };
-        w.step(Event::Pledged(H2, policy));
+        w.step(Event::ExpiryPolicy(H2, policy));
         let mut entry = ownership::identity_element(self.node_id, "vip")
             .with("node", self.node_id.replace('2', "h2"))
             .with("role", "Promoted")
@@ -134,11 +134,11 @@ fn apply_step(w: &mut World, step: Step) {
     };
     match step {
         Step::LeaseExpires => w.step(Event::Peer(H2, PeerLiveness::Expired)),
-        Step::BudgetAlmostPasses => w.step(Event::Lapsed(H2, lapse(BUDGET_MS - 1))),
-        Step::BudgetPasses => w.step(Event::Lapsed(H2, lapse(3_600_000))),
+        Step::BudgetAlmostPasses => w.step(Event::LeaseLapsed(H2, lapse(BUDGET_MS - 1))),
+        Step::BudgetPasses => w.step(Event::LeaseLapsed(H2, lapse(3_600_000))),
         Step::DaemonRestarts => {
             let (boot, resumed) = (5, true);
-            w.step(Event::Started(H2, Startup { boot, resumed }));
+            w.step(Event::Startup(H2, Startup { boot, resumed }));
             w.step(Event::Peer(H2, PeerLiveness::Alive { incarnation: 21 }));
         }
         Step::NodeIsRemoved => {

@@ -113,11 +113,11 @@ fn remote_command_is_queried_over_its_connection() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run_on_remote(1, "start")]);
-    w.step(Event::Missed);
+    w.step(Event::ChangesMissed);
     let op = OpKey::new("vip", "start", 0);
     assert_eq!(
         w.remote_requests,
-        [(NodeId(2), "r".into(), NodeLevelAction::Account(op))]
+        [(NodeId(2), "r".into(), NodeLevelAction::ReportOutcome(op))]
     );
     assert_eq!(w.node_requests, []);
 }
@@ -135,7 +135,7 @@ fn fenced_remote_node_is_marked_and_its_history_cleared() {
     let (key, target) = w.fenced[0].clone();
     assert_eq!(target, "r");
     let result = Ok("power".to_owned());
-    w.step(Event::Fenced { key, result });
+    w.step(Event::FencingResult { key, result });
     assert_eq!(w.state("r", "node_fenced").as_deref(), Some("1700000000"));
     assert_eq!(w.state("r", "connection").as_deref(), Some(""));
     let state = w
@@ -213,9 +213,9 @@ fn resource_on_unreachable_remote_node_is_not_started_elsewhere() {
     );
     assert!(w.messages.iter().any(|text| text.contains("remote node r")));
     // An operator confirms that the node is off.
-    w.step(Event::FencedOutside {
+    w.step(Event::FencingNotice {
         target: "r".into(),
-        by: "a person".into(),
+        delegate: "a person".into(),
     });
     w.plan(vec![run(1, "start", 3, &[])]);
     assert_eq!(w.commands.len(), 2);

@@ -21,7 +21,7 @@ fn owned(fencing: &str, commitment: ExpiryCommitment) -> World {
         watchdog_ms: 0,
         disks: Disks::NONE,
     };
-    w.step(Event::Pledged(H2, expiry_policy));
+    w.step(Event::ExpiryPolicy(H2, expiry_policy));
     w.write(&ownership::merge(commitment.write_to(
         ownership::identity_element("2", "vip").with("node", "h2"),
     )));
@@ -38,7 +38,7 @@ impl World {
 
     fn lapsed(&mut self, unrenewed_ms: u64, expired_ms: Option<u64>) {
         let unrenewed_ms = Some(unrenewed_ms);
-        self.step(Event::Lapsed(
+        self.step(Event::LeaseLapsed(
             H2,
             TimeWithoutLease {
                 unrenewed_ms,
@@ -53,7 +53,7 @@ impl World {
     }
 
     pub(super) fn restart(&mut self, id: u32, incarnation: u64, boot: u64, resumed: bool) {
-        self.step(Event::Started(NodeId(id), Startup { boot, resumed }));
+        self.step(Event::Startup(NodeId(id), Startup { boot, resumed }));
         self.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
     }
 }
@@ -155,7 +155,10 @@ fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
             w.messages
         );
         let (target, by) = ("h2".into(), join::OPERATOR_DELEGATE.into());
-        w.step(Event::FencedOutside { target, by });
+        w.step(Event::FencingNotice {
+            target,
+            delegate: by,
+        });
         // Plan repeatedly: the first plan is discarded if it was requested before the confirmation
         // was written.
         while w.commands.is_empty() && w.machine.status().busy {
@@ -269,7 +272,7 @@ fn a_suspected_node_is_not_fenced_and_fencing_is_withdrawn_when_it_responds() {
     assert!(
         effects
             .iter()
-            .any(|it| matches!(it, Effect::Withdraw(name) if name.as_str() == "h2"))
+            .any(|it| matches!(it, Effect::WithdrawFencing(name) if name.as_str() == "h2"))
     );
 }
 
@@ -413,7 +416,7 @@ fn is_covered_after(delegate: &str, boot: u64, between: fn(&mut World)) -> bool 
     w.restart(2, 22, boot, false);
     w.plan(vec![]);
     let result = Ok(delegate.into());
-    w.step(Event::Fenced { key, result });
+    w.step(Event::FencingResult { key, result });
     assert_eq!(w.state("2", "join").as_deref(), Some("member"));
     between(&mut w);
     w.step(lost());
@@ -476,7 +479,7 @@ fn arm_watchdog(w: &mut World, disks: Disks) {
         watchdog_ms: 5_000,
         disks,
     };
-    w.step(Event::Pledged(H2, policy));
+    w.step(Event::ExpiryPolicy(H2, policy));
 }
 
 #[test]
@@ -516,7 +519,10 @@ fn fabric_fenced_node_rejoins_only_after_reboot() {
         Some("17"),
     ));
     let (target, by) = ("h2".into(), "h1".into());
-    w.step(Event::FencedOutside { target, by });
+    w.step(Event::FencingNotice {
+        target,
+        delegate: by,
+    });
     w.restart(2, 22, 5, true);
     assert_eq!(w.state("2", "join").as_deref(), Some("down"));
     w.restart(2, 23, 6, false);
@@ -534,12 +540,8 @@ fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
             "injected".to_owned(),
         );
         let mut effects = Vec::new();
-        w.machine.step(
-            w.now,
-            0,
-            Event::PlanFailed { plan, why: reason },
-            &mut effects,
-        );
+        w.machine
+            .step(w.now, 0, Event::PlanFailed { plan, reason }, &mut effects);
         for effect in effects {
             match effect {
                 Effect::Plan { plan, .. } => w.plan_requests.push(plan),
@@ -565,7 +567,7 @@ fn boot_id_of_already_joined_node_is_recorded() {
     let mut w = World::new(&[]);
     w.lead();
     let (boot, resumed) = (77, false);
-    w.step(Event::Started(H2, Startup { boot, resumed }));
+    w.step(Event::Startup(H2, Startup { boot, resumed }));
     let state = crate::coordinator::state_of(&w.cib, H2).unwrap();
     let boot = state.get(crate::coordinator::BOOT_ID_ATTRIBUTE);
     assert_eq!(boot, Some("77"), "the boot id is recorded");
@@ -619,7 +621,7 @@ fn shutdown_waits_for_the_probes_of_its_node() {
         let mut probe = run(1, "monitor", 2, &[]);
         let expected = ("CRM_meta_op_target_rc".into(), "7".into());
         probe.action.attributes.push(expected);
-        w.step(Event::Missed);
+        w.step(Event::ChangesMissed);
         let shutdown = synapse(2, ActionKind::Cluster, "do_shutdown", 2, &[]);
         w.plan(vec![probe, shutdown]);
         assert_eq!(w.node_requests, []);
@@ -667,7 +669,7 @@ fn stops_wait_for_the_probe_of_an_owned_resource() {
         let mut probe = run(1, "monitor", node, &[]);
         let expected = ("CRM_meta_op_target_rc".into(), "7".into());
         probe.action.attributes.push(expected);
-        w.step(Event::Missed);
+        w.step(Event::ChangesMissed);
         w.plan(vec![probe, run(2, "stop", 1, &[])]);
         assert_eq!(tasks(&w), before);
         let probe = w.commands.iter().find(|it| it.action.task == Verb::Monitor);
@@ -687,7 +689,7 @@ fn pre_notification_and_cancellation_wait_for_the_probe_of_an_owned_resource() {
             let (mut probe, mut action) = (run(1, "monitor", 2, &[]), run(2, task, 1, &[]));
             (probe.action.attributes).push(("CRM_meta_op_target_rc".into(), "7".into()));
             (action.action.attributes).push((name.into(), value.into()));
-            w.step(Event::Missed);
+            w.step(Event::ChangesMissed);
             w.plan(vec![probe, action]);
             assert_eq!(w.commands.len(), 1, "{task}");
             w.result(&Arc::clone(&w.commands[0]), rc);
