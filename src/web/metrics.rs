@@ -319,7 +319,6 @@ impl Metrics {
         families.extend(self.outages.families(Mono::now()));
         families.extend(self.forecast.families());
         families.extend(self.findings.map(findings::family));
-        systole_metrics::add_standard_names(&mut families);
         families
     }
 

@@ -131,7 +131,7 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
             bool_value(status.quorate),
         ),
         gauge(
-            "systole_alone",
+            "systole_isolated",
             "Whether this node has lost quorum and is applying no-quorum-policy on its own.",
             bool_value(more["alone"] == true),
         ),
@@ -162,12 +162,12 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
             ms_to_seconds(number(&more["disk_busy_ms"])),
         ),
         gauge(
-            "systole_in_vain_actions",
+            "systole_repeating_actions",
             "Number of completed actions that keep being rescheduled. Leader only.",
             repeating as f64,
         ),
         gauge(
-            "systole_trial_ends_timestamp_seconds",
+            "systole_unconfirmed_change_deadline_timestamp_seconds",
             "Deadline of the change awaiting confirmation; 0 if there is none.",
             status.trial.as_ref().map_or(0.0, |it| it.until_s as f64),
         ),
@@ -202,10 +202,10 @@ const ZERO_INITIALIZED_COUNTERS: [(&str, &str, &str, &[&str]); 8] = [
         &["complete", "aborted", "failed"],
     ),
     (
-        "systole_trials",
+        "systole_unconfirmed_changes",
         "",
-        "end",
-        &["confirmed", "returned", "expired"],
+        "result",
+        &["confirmed", "rolled_back", "expired"],
     ),
     (
         "systole_queue_full",
@@ -264,47 +264,6 @@ pub(super) fn align_with_configuration(
         }
     }
     families
-}
-
-/// Deprecated metric names, each with its replacement.
-const RENAMED: [(&str, &str); 4] = [
-    ("systole_alone", "systole_isolated"),
-    ("systole_in_vain_actions", "systole_repeating_actions"),
-    (
-        "systole_trial_ends_timestamp_seconds",
-        "systole_unconfirmed_change_deadline_timestamp_seconds",
-    ),
-    ("systole_trials", "systole_unconfirmed_changes"),
-];
-
-/// Adds a copy of each renamed family under its new name, and marks the original as deprecated. The
-/// web process does this rather than the daemon, so that the new names exist even if the daemon is
-/// from an earlier release.
-pub(super) fn add_standard_names(families: &mut Vec<MetricFamily>) {
-    for (old_name, new_name) in RENAMED {
-        let Some(old) = families.iter_mut().find(|it| it.name == old_name) else {
-            continue;
-        };
-        let mut new = MetricFamily {
-            name: new_name.to_owned(),
-            ..old.clone()
-        };
-        // `systole_trials{end="returned"}` is `systole_unconfirmed_changes{result="rolled_back"}`.
-        let labels = new.samples.iter_mut().flat_map(|it| &mut it.labels);
-        for (label, value) in labels.filter(|(label, _)| label == "end") {
-            "result".clone_into(label);
-            if value == "returned" {
-                "rolled_back".clone_into(value);
-            }
-        }
-        let suffix = if old.kind == MetricKind::Counter {
-            "_total"
-        } else {
-            ""
-        };
-        old.help = format!("{} Deprecated: use {new_name}{suffix}.", old.help);
-        families.push(new);
-    }
 }
 
 fn node_name(status: &ClusterStatus, id: crate::terms::NodeId) -> String {
@@ -381,39 +340,4 @@ fn watchdog_metrics(watchdog: &Value) -> Vec<MetricFamily> {
             ms_to_seconds(number(&watchdog["longest_gap_ms"])),
         ),
     ]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::exposition::{ExpositionFormat, render_families};
-
-    #[test]
-    fn renamed_metrics_are_exported_under_both_names() {
-        let mut families = status_metrics(&ClusterStatus::default());
-        let trials = MetricFamily::new("systole_trials", "Changes.", MetricKind::Counter);
-        families.push(trials.with(&[("end", "returned")], 2.0));
-        add_standard_names(&mut families);
-        let text = render_families(&families, ExpositionFormat::Prometheus);
-        for (old, new) in RENAMED {
-            let help = |name| &families.iter().find(|it| it.name == name).unwrap().help;
-            assert!(
-                help(old).contains(&format!(" Deprecated: use {new}")),
-                "{text}"
-            );
-            assert!(!help(new).contains("Deprecated"), "{text}");
-        }
-        for line in [
-            "systole_alone 0",
-            "systole_isolated 0",
-            "# HELP systole_trials_total Changes. Deprecated: use systole_unconfirmed_changes_total.",
-            "systole_trials_total{end=\"returned\"} 2",
-            "systole_unconfirmed_changes_total{result=\"rolled_back\"} 2",
-        ] {
-            assert!(
-                text.lines().any(|it| it == line),
-                "{line} is not in\n{text}"
-            );
-        }
-    }
 }

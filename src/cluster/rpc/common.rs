@@ -356,7 +356,7 @@ impl CommonAdminHandler {
         };
         let ended = self.change_cluster(change).await;
         if ended.is_ok() {
-            counts::TRIALS.add([if keep { "confirmed" } else { "returned" }]);
+            counts::TRIALS.add([if keep { "confirmed" } else { "rolled_back" }]);
         }
         ended
     }

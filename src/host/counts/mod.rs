@@ -146,10 +146,10 @@ pub static QUEUE_FULL: LabeledMetric<1, u64> = LabeledMetric::counters(
 
 /// Changes with automatic rollback (`--confirm-within`), by outcome.
 pub static TRIALS: LabeledMetric<1, u64> = LabeledMetric::counters(
-    "systole_trials",
+    "systole_unconfirmed_changes",
     "Number of changes awaiting confirmation that this node confirmed, rolled back on request, or \
      rolled back at their deadline.",
-    ["end"],
+    ["result"],
 );
 
 /// Returns all metrics collected since the process started.
