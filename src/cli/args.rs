@@ -5,13 +5,12 @@
     reason = "help texts put optional arguments in brackets"
 )]
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 
 mod cluster;
 mod configure;
 mod crmsh;
 mod crmsh_forms;
-mod extra;
 mod lazy;
 mod migration;
 mod operate;
@@ -22,7 +21,6 @@ pub use crmsh::{
     HistoryArgs, HistoryCommand, MaintenanceCommand, RaCommand, SecretArgs, SiteCommand, TraceArgs,
 };
 pub(crate) use crmsh_forms::rewrite_crmsh_forms;
-pub(crate) use extra::ExtraArgs;
 pub use lazy::LazySubcommand;
 pub use migration::{ImportArgs, WatchArgs};
 pub use operate::{
@@ -314,12 +312,14 @@ pub enum ResourceCommand {
         alias = "show",
         alias = "list",
         alias = "locate",
-        arg = extra::json(),
         after_help = "Examples:\n  crm resource status\n  crm resource status vip --json"
     )]
     Status {
         /// Resources to show (default: all)
         ids: Vec<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Start resources
     #[command(after_help = "Example:\n  crm -w resource start vip")]
@@ -357,7 +357,6 @@ pub enum ResourceCommand {
     /// Move a resource to another node
     #[command(
         alias = "migrate",
-        arg = extra::safe(),
         after_help = "Creates the constraint cli-prefer-RESOURCE (without NODE: \
              cli-ban-RESOURCE-on-NODE).\nIt is removed by `crm resource clear`, or automatically \
              when it expires.\nThe cluster option move-lifetime sets the default \
@@ -369,10 +368,12 @@ pub enum ResourceCommand {
         id: String,
         /// [NODE] [for TIME|PT30M|forever] [force]
         words: Vec<String>,
+        /// Refuse if a service could not continue elsewhere
+        #[arg(long)]
+        safe: bool,
     },
     /// Keep a resource off a node
     #[command(
-        arg = extra::safe(),
         after_help = "Examples:\n  crm resource ban vip node1\n  crm resource ban vip node1 for 2h"
     )]
     Ban {
@@ -380,6 +381,9 @@ pub enum ResourceCommand {
         id: String,
         /// [NODE] [for TIME|PT30M|forever] [force]
         words: Vec<String>,
+        /// Refuse if a service could not continue elsewhere
+        #[arg(long)]
+        safe: bool,
     },
     /// Remove the constraints created by move and ban
     #[command(
@@ -509,12 +513,14 @@ pub enum NodeCommand {
     /// Show nodes with their attributes
     #[command(
         alias = "list",
-        arg = extra::json(),
         after_help = "Examples:\n  crm node show\n  crm node show node1 --json"
     )]
     Show {
         /// Node (default: all)
         node: Option<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Show the state of nodes as XML
     #[command(after_help = "Example:\n  crm node status node1")]
@@ -524,23 +530,28 @@ pub enum NodeCommand {
     },
     /// Put a node in standby: move all resources off it
     #[command(
-        arg = extra::all_nodes(),
-        arg = extra::safe(),
         after_help = "Examples:\n  crm -w node standby node1\n  crm node standby node1 reboot"
     )]
     Standby {
         /// [NODE...] [forever|reboot]; without NODE, this node
         words: Vec<String>,
+        /// All cluster nodes
+        #[arg(long)]
+        all: bool,
+        /// Refuse if a service could not continue elsewhere
+        #[arg(long)]
+        safe: bool,
     },
     /// Let a node run resources again
-    #[command(
-        arg = extra::all_nodes(),
-        arg = extra::more_words(2, "MORE", "Further nodes"),
-        after_help = "Examples:\n  crm node online node1\n  crm node online --all"
-    )]
+    #[command(after_help = "Examples:\n  crm node online node1\n  crm node online --all")]
     Online {
         /// Node (default: this node)
         node: Option<String>,
+        /// All cluster nodes
+        #[arg(long)]
+        all: bool,
+        /// Further nodes
+        more: Vec<String>,
     },
     /// Put a node in maintenance: stop managing its resources
     #[command(after_help = "Example:\n  crm node maintenance node1")]
@@ -655,18 +666,7 @@ pub struct ExplainArgs {
     pub json: bool,
 }
 
-/// A parsed command.
-#[derive(Debug)]
-pub(crate) struct ParsedLine {
-    pub(crate) line: ShellLine,
-    pub(crate) extra: ExtraArgs,
-}
-
 /// Parses a shell line into a command.
-pub(crate) fn parse_line(words: &[String]) -> Result<ParsedLine, clap::Error> {
-    let matches = ShellLine::command().try_get_matches_from(rewrite_crmsh_forms(words)?)?;
-    Ok(ParsedLine {
-        line: ShellLine::from_arg_matches(&matches)?,
-        extra: ExtraArgs::from_matches(&matches),
-    })
+pub(crate) fn parse_line(words: &[String]) -> Result<ShellLine, clap::Error> {
+    ShellLine::try_parse_from(rewrite_crmsh_forms(words)?)
 }

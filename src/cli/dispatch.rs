@@ -9,10 +9,7 @@ use crate::{terms::CrmExit, xml};
 
 use super::{
     access::{Access, FileAccess, open_cluster},
-    args::{
-        ConfigureCommand, ExtraArgs, HistoryArgs, HistoryCommand, LazySubcommand, NodeCommand,
-        ParsedLine, ResourceCommand, ShellLevel,
-    },
+    args::{ConfigureCommand, LazySubcommand, ShellLevel, ShellLine},
     cmd,
     failure::Failure,
     out::{OutputBuffer, OutputWriter},
@@ -24,8 +21,7 @@ use super::{
 };
 
 /// Runs one command from the arguments, a file or the interactive shell.
-pub(crate) fn run(shell: &mut Shell, parsed: ParsedLine) -> Result<(), Failure> {
-    let ParsedLine { line, extra } = parsed;
+pub(crate) fn run(shell: &mut Shell, line: ShellLine) -> Result<(), Failure> {
     let before = (shell.force, shell.wait);
     shell.force |= line.force;
     shell.wait |= line.wait;
@@ -36,51 +32,10 @@ pub(crate) fn run(shell: &mut Shell, parsed: ParsedLine) -> Result<(), Failure> 
     shell
         .access
         .comment_on(shell.comment.as_deref().unwrap_or_default());
-    let result = dispatch_with_extra_args(shell, line.level, extra);
+    let result = dispatch_level(shell, line.level);
     shell.comment = session_comment;
     (shell.force, shell.wait) = before;
     result
-}
-
-/// Runs a command, passing on the arguments that its enum variant cannot hold.
-fn dispatch_with_extra_args(
-    shell: &mut Shell,
-    level: ShellLevel,
-    extra: ExtraArgs,
-) -> Result<(), Failure> {
-    let followed_by =
-        |first: Option<String>, more: Vec<String>| Vec::from_iter(first.into_iter().chain(more));
-    match level {
-        ShellLevel::Configure {
-            command: Some(LazySubcommand(ConfigureCommand::Show { words })),
-        } if extra.json => cmd::configure::show_json(shell, &words),
-        ShellLevel::Resource {
-            command: Some(LazySubcommand(ResourceCommand::Status { ids })),
-        } if extra.json => cmd::resource::status_json(shell, &ids),
-        ShellLevel::Resource {
-            command: Some(LazySubcommand(ResourceCommand::Move { id, words })),
-        } => cmd::resource::relocate(shell, &id, &words, true, &extra),
-        ShellLevel::Resource {
-            command: Some(LazySubcommand(ResourceCommand::Ban { id, words })),
-        } => cmd::resource::relocate(shell, &id, &words, false, &extra),
-        ShellLevel::Node {
-            command: Some(LazySubcommand(command)),
-        } => match command {
-            NodeCommand::Show { node } if extra.json => {
-                cmd::node::show_json(shell, node.as_deref())
-            }
-            NodeCommand::Standby { words } => cmd::node::standby(shell, words, &extra),
-            NodeCommand::Online { node } => {
-                cmd::node::online(shell, followed_by(node, extra.words), extra.all_nodes)
-            }
-            command => cmd::node::run(shell, command),
-        },
-        ShellLevel::History(HistoryArgs {
-            command: Some(HistoryCommand::Graph { input, file }),
-            ..
-        }) => cmd::history_inspect::draw_transition(shell, input, &followed_by(file, extra.words)),
-        level => dispatch_level(shell, level),
-    }
 }
 
 fn dispatch_level(shell: &mut Shell, level: ShellLevel) -> Result<(), Failure> {

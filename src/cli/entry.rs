@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use clap::{CommandFactory, FromArgMatches, error::ErrorKind};
+use clap::{Parser, error::ErrorKind};
 
 use crate::{
     access::{open_cluster, resolve_shadow_cib},
@@ -15,7 +15,7 @@ use crate::{
 };
 
 use super::{
-    args::{CrmArgs, ExtraArgs, ParsedLine, ShellLine, rewrite_crmsh_forms},
+    args::{CrmArgs, ShellLine, rewrite_crmsh_forms},
     complete,
     failure::Failure,
     prompt,
@@ -85,11 +85,9 @@ fn run_crm(words: &[String]) -> CrmExit {
     }
     let parse = |words: Vec<String>| {
         let words = std::iter::once("crm".to_owned()).chain(words);
-        let matches = CrmArgs::command().try_get_matches_from(words)?;
-        let extra = ExtraArgs::from_matches(&matches);
-        CrmArgs::from_arg_matches(&matches).map(|crm| (crm, extra))
+        CrmArgs::try_parse_from(words)
     };
-    let (crm, extra) = match rewrite_crmsh_forms(words).and_then(parse) {
+    let crm = match rewrite_crmsh_forms(words).and_then(parse) {
         Ok(parsed) => parsed,
         Err(error) => return report_usage_error(&error),
     };
@@ -132,7 +130,7 @@ fn run_crm(words: &[String]) -> CrmExit {
                 comment: None,
                 level,
             };
-            dispatch::run(&mut shell, ParsedLine { line, extra })
+            dispatch::run(&mut shell, line)
         }
         (None, None) => prompt::interactive(&mut shell, None),
     };

@@ -327,7 +327,7 @@ fn run_command(
         Ok(parsed) => {
             if let ShellLevel::Configure {
                 command: Some(LazySubcommand(ConfigureCommand::Commit { how, .. })),
-            } = &parsed.line.level
+            } = &parsed.level
             {
                 state.previewed = pending_configuration(shell)
                     .filter(|_| how.dry_run)

@@ -8,6 +8,7 @@ use crate::{
     access::{self, Access, unexpected_response},
     cib::Cib,
     failure::Failure,
+    ops::configuration::ConfigSession,
     ops::wait,
     out::{OutputWriter, escape_controls},
     rpc::{AdminRequest, AdminResponse},
@@ -16,10 +17,6 @@ use crate::{
     waiting,
     xml::Element,
 };
-
-// Re-exported because earlier releases of the library exposed the type under this path.
-#[doc(hidden)]
-pub use crate::ops::configuration::ConfigSession;
 
 /// A crm shell session.
 pub struct Shell {

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 
-use super::{CibCommand, CommitArgs, ForwardedArgs, UndoArgs, extra};
+use super::{CibCommand, CommitArgs, ForwardedArgs, UndoArgs};
 
 /// An object definition in crm shell syntax.
 #[derive(Debug, Args)]
@@ -17,13 +17,15 @@ pub struct DefinitionArgs {
 pub enum ConfigureCommand {
     /// Show the configuration or selected objects
     #[command(
-        arg = extra::json(),
         after_help = "Examples:\n  crm configure show\n  crm configure show vip web\n  crm configure show type:primitive\n  crm configure show xml vip"
     )]
     Show {
         /// Ids, patterns, type:KIND, tag:TAG, related:ID, related:AGENT or changed (default:
         /// everything). Start with xml for XML output
         words: Vec<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Add a resource
     #[command(

@@ -3,8 +3,6 @@
 
 use clap::{Args, Subcommand};
 
-use super::extra;
-
 /// Agents: list them, and show their descriptions and parameters
 #[derive(Debug, Subcommand)]
 pub enum RaCommand {
@@ -167,7 +165,6 @@ pub enum HistoryCommand {
     },
     /// Draw a transition (SVG or Graphviz)
     #[command(
-        arg = extra::more_words(3, "MORE", "After dot: [FILE [svg|dot]]"),
         after_help = "Examples:\n  crm history graph 7 7.svg\n  crm history graph -1 dot 7.dot"
     )]
     Graph {
@@ -176,6 +173,8 @@ pub enum HistoryCommand {
         input: Option<String>,
         /// Output file (default: standard output), or dot for Graphviz
         file: Option<String>,
+        /// After dot: [FILE [svg|dot]]
+        more: Vec<String>,
     },
     /// Show the configuration or status at the start of a transition
     #[command(after_help = "Examples:\n  crm history show 7\n  crm history show 7 status")]

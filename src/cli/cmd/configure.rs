@@ -35,7 +35,8 @@ use load::load;
 /// Runs a `crm configure` subcommand.
 pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> {
     match command {
-        ConfigureCommand::Show { words } => show(shell, &words),
+        ConfigureCommand::Show { words, json: true } => show_json(shell, &words),
+        ConfigureCommand::Show { words, .. } => show(shell, &words),
         ConfigureCommand::Primitive(words) => define_object(shell, "primitive", words.words),
         ConfigureCommand::RscTemplate(words) => define_object(shell, "rsc_template", words.words),
         ConfigureCommand::Group(words) => define_object(shell, "group", words.words),

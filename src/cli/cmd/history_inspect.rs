@@ -30,7 +30,9 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
         HistoryCommand::Latest => history::list(shell, 1, false),
         HistoryCommand::Info => info(shell),
         HistoryCommand::Transition { words } => transition(shell, &words),
-        HistoryCommand::Graph { input, file } => draw_transition(shell, input, file.as_slice()),
+        HistoryCommand::Graph { input, file, more } => {
+            draw_transition(shell, input, &Vec::from_iter(file.into_iter().chain(more)))
+        }
         HistoryCommand::Show { input, what } => {
             let cib = cib_of(shell, &input)?;
             if what == "status" {

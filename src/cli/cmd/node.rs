@@ -1,7 +1,7 @@
 //! `crm node`: standby, maintenance, attributes, fencing and removal of nodes.
 
 use crate::{
-    args::{ExtraArgs, NodeCommand},
+    args::NodeCommand,
     failure::Failure,
     language::{Document, ObjectSection, SecretMasker},
     ops::{
@@ -19,7 +19,8 @@ use crate::{
 /// Runs a `crm node` subcommand.
 pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
     match command {
-        NodeCommand::Show { node } => show(shell, node.as_deref()),
+        NodeCommand::Show { node, json: true } => show_json(shell, node.as_deref()),
+        NodeCommand::Show { node, .. } => show(shell, node.as_deref()),
         NodeCommand::Status { node } => {
             let root = SecretMasker::default().masked(shell.cib()?.root());
             let nodes = root
@@ -35,8 +36,10 @@ pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
                 }
             }
         }
-        NodeCommand::Standby { words } => standby(shell, words, &ExtraArgs::default()),
-        NodeCommand::Online { node } => online(shell, Vec::from_iter(node), false),
+        NodeCommand::Standby { words, all, safe } => standby(shell, words, all, safe),
+        NodeCommand::Online { node, all, more } => {
+            online(shell, node.into_iter().chain(more).collect(), all)
+        }
         NodeCommand::Maintenance { node } => maintenance(shell, node, true),
         NodeCommand::Ready { node } => maintenance(shell, node, false),
         NodeCommand::Fence { node } => fence(shell, &node),
@@ -168,14 +171,15 @@ fn select_nodes(shell: &mut Shell, names: Vec<String>, all: bool) -> Result<Vec<
 }
 
 /// Puts nodes in standby. `words` are the node names, optionally followed by a lifetime.
-pub(crate) fn standby(
+fn standby(
     shell: &mut Shell,
     mut words: Vec<String>,
-    extra: &ExtraArgs,
+    all: bool,
+    safe: bool,
 ) -> Result<(), Failure> {
     let lifetime = words.pop_if(|word| matches!(word.as_str(), "forever" | "reboot"));
-    let nodes = select_nodes(shell, words, extra.all_nodes)?;
-    super::commit::check_relocation(shell, extra.safe, |copy| {
+    let nodes = select_nodes(shell, words, all)?;
+    super::commit::check_relocation(shell, safe, |copy| {
         node::set_permanent_standby(copy, &nodes, true).map(drop)
     })?;
     if lifetime.as_deref() != Some("reboot") {
@@ -190,7 +194,7 @@ pub(crate) fn standby(
 }
 
 /// Takes nodes out of standby.
-pub(crate) fn online(shell: &mut Shell, names: Vec<String>, all: bool) -> Result<(), Failure> {
+fn online(shell: &mut Shell, names: Vec<String>, all: bool) -> Result<(), Failure> {
     let nodes = select_nodes(shell, names, all)?;
     node::set_permanent_standby(&mut *shell.access, &nodes, false)?;
     // Also end a standby that was to last until a reboot.
@@ -201,7 +205,7 @@ pub(crate) fn online(shell: &mut Shell, names: Vec<String>, all: bool) -> Result
 }
 
 /// Prints the status of one node or all nodes as a JSON array.
-pub(crate) fn show_json(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
+fn show_json(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
     if let Some(name) = name {
         ensure_node_exists(&mut *shell.access, name)?;
     }

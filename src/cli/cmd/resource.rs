@@ -1,7 +1,6 @@
 //! `crm resource`: starts, stops, moves and inspects resources.
 
 use crate::{
-    args::ExtraArgs,
     args::ResourceCommand,
     cib::{Cib, config::constraint},
     clock,
@@ -28,7 +27,8 @@ use crate::{
 /// Runs a `crm resource` subcommand.
 pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
     match command {
-        ResourceCommand::Status { ids } => status(shell, &ids),
+        ResourceCommand::Status { ids, json: true } => status_json(shell, &ids),
+        ResourceCommand::Status { ids, .. } => status(shell, &ids),
         ResourceCommand::Start { ids } => set_meta_attribute(shell, &ids, "target-role", "Started"),
         ResourceCommand::Stop { ids } => set_meta_attribute(shell, &ids, "target-role", "Stopped"),
         ResourceCommand::Restart { ids } => {
@@ -39,12 +39,8 @@ pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
         }
         ResourceCommand::Promote { id } => set_target_role(shell, &id, "Promoted"),
         ResourceCommand::Demote { id } => set_target_role(shell, &id, "Unpromoted"),
-        ResourceCommand::Move { id, words } => {
-            relocate(shell, &id, &words, true, &ExtraArgs::default())
-        }
-        ResourceCommand::Ban { id, words } => {
-            relocate(shell, &id, &words, false, &ExtraArgs::default())
-        }
+        ResourceCommand::Move { id, words, safe } => relocate(shell, &id, &words, true, safe),
+        ResourceCommand::Ban { id, words, safe } => relocate(shell, &id, &words, false, safe),
         ResourceCommand::Clear { id, node } => clear(shell, &id, node.as_deref()),
         ResourceCommand::Cleanup { id, node } => {
             clean_up(shell, id.as_deref(), node.as_deref(), false)
@@ -184,7 +180,7 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
 }
 
 /// Prints the status of the named resources, or of all top-level resources, as a JSON array.
-pub(crate) fn status_json(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
+fn status_json(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let all = status::build(&mut *shell.access)?.resources;
     if ids.is_empty() {
         return shell.print_json(&all);
@@ -259,19 +255,19 @@ fn parse_move_request(
     Ok(request)
 }
 
-pub(crate) fn relocate(
+fn relocate(
     shell: &mut Shell,
     id: &str,
     words: &[String],
     prefer: bool,
-    extra: &ExtraArgs,
+    safe: bool,
 ) -> Result<(), Failure> {
     let cib = shell.cib()?;
     object::find_resource_element(cib.root(), id)
         .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     let request = parse_move_request(shell, &cib, words, prefer)?;
     let force = shell.force;
-    super::commit::check_relocation(shell, extra.safe, |copy| {
+    super::commit::check_relocation(shell, safe, |copy| {
         moves::relocate(copy, id, &request, force).map(drop)
     })?;
     let outcome = moves::relocate(&mut *shell.access, id, &request, shell.force)?;
