@@ -24,11 +24,6 @@ use crate::{
 const MAX_INCLUDE_SIZE: u64 = 16 << 20;
 /// How much of a script is searched for commands that control keepalived.
 const MAX_SCRIPT_SIZE: u64 = 256 << 10;
-/// The lowest cluster level (cluster-wide version) at which every node has the `linkmonitor` agent
-/// and a `check` agent that supports `first=result`.
-const AGENTS_LEVEL: u64 = 3;
-/// The level of the first release with the agents `Addresses` and `Director`.
-const LISTS_LEVEL: u64 = 4;
 
 /// Runs `crm import`.
 pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> {
@@ -45,21 +40,14 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     }
     let (hostname, alerts) = (hostname(), alerts_directory());
     let (mut membership, mut may_combine) = (Membership::Single, false);
-    let (mut existing, mut voters, mut is_upgrading) = (None, 0, false);
+    let (mut existing, mut voters) = (None, 0);
     if applies {
         existing = Some(shell.session()?.document.clone());
         if let (_, Some(cluster)) = shell.access.whole()? {
             voters = cluster.members.iter().filter(|it| it.role.votes()).count();
             let is_two_node = cluster.more["two_node"]["on"] == true;
             membership = Membership::classify(cluster.members.iter(), is_two_node);
-            let mut is_below = |level| {
-                Ok::<_, Failure>(
-                    may_have_older_agents(&cluster.more["level"], level)
-                        && stays_held_back(shell, level)?,
-                )
-            };
-            may_combine = !is_below(LISTS_LEVEL)?;
-            is_upgrading = !may_combine && is_below(AGENTS_LEVEL)?;
+            may_combine = true;
         }
     }
     let context = ImportContext {
@@ -70,16 +58,6 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
         ..local_context(&hostname, &alerts)
     };
     let imported = import::import(&sources, &context).map_err(import_failure)?;
-    if is_upgrading && imported.has_keepalived_resources() && !options.dry_run && !shell.force {
-        let message = format!(
-            "cannot import keepalived files below cluster level {AGENTS_LEVEL}: nodes of an \
-             earlier release cannot run the generated checks and link monitors"
-        );
-        return Err(Failure::new(CrmExit::UNSAFE, message).with_hint(
-            "upgrade all nodes first (see crm cluster status); if all nodes are upgraded and the \
-             level-limit option keeps the level low, use `crm --force import`",
-        ));
-    }
     if applies {
         return apply(shell, import, imported, membership);
     }
@@ -119,29 +97,6 @@ pub(super) fn local_context<'a>(local_host: &'a str, alerts: &'a str) -> ImportC
         has_third_vote: false,
         may_combine: false,
     }
-}
-
-/// Waits up to three seconds for the cluster level to reach `needed`, and returns whether it
-/// is still too low. The wait is needed because a new cluster raises its level only after the nodes
-/// that have just joined have reported their release.
-fn stays_held_back(shell: &mut Shell, needed: u64) -> Result<bool, Failure> {
-    for _ in 0..30 {
-        std::thread::sleep(std::time::Duration::from_millis(100));
-        let (_, cluster) = shell.access.whole()?;
-        if !cluster.is_some_and(|it| may_have_older_agents(&it.more["level"], needed)) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-/// Whether some node may run a release whose level is below `needed`. `level` is the
-/// `level` field of the cluster status.
-fn may_have_older_agents(level: &Value, needed: u64) -> bool {
-    let is_low = |key: &str| level[key].as_u64().is_some_and(|it| it < needed);
-    // `waits` holds the reason why the cluster cannot raise its level. Without such a reason, the
-    // current level (`now`) is about to be raised, so a low value is ignored.
-    is_low("ours") || is_low("now") && level["waits"].is_string()
 }
 
 /// Applies the result in the same way as `crm configure load`.
@@ -386,23 +341,4 @@ fn as_json(imported: &ImportResult, text: &str) -> Value {
         "notes": imported.notes.iter().map(note).collect::<Vec<_>>(),
         "steps": imported.steps,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn older_agents_are_assumed_while_the_level_is_held_back() {
-        let check = |now: u64, ours: u64, waits: Option<&str>| {
-            may_have_older_agents(
-                &json!({"now": now, "ours": ours, "waits": waits}),
-                AGENTS_LEVEL,
-            )
-        };
-        assert!(check(2, 2, None));
-        assert!(check(2, 3, Some("upgrade all members")));
-        assert!(!check(2, 3, None));
-        assert!(!check(3, 3, None));
-    }
 }

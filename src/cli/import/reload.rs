@@ -2,8 +2,7 @@
 //! and objects that the files no longer define are removed.
 //!
 //! Generated primitives carry the meta attribute [`MARK`]. Groups, clones, constraints and alerts
-//! are recognized by their ids and by the primitives that they refer to. Earlier releases set no
-//! mark, so the objects that they generated are recognized by their exact form.
+//! are recognized by their ids and by the primitives that they refer to.
 
 use std::collections::BTreeSet;
 
@@ -21,14 +20,14 @@ pub(super) const MARK: (&str, &str) = ("imported-from", "keepalived");
 /// It is set only if the import is applied.
 pub(super) const FILES_ATTRIBUTE: &str = "imported-files";
 
-/// What is known about the source of a primitive that looks imported.
+/// What is known about the source of an imported primitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
     /// It came from a file with the same name as one that is being imported now.
     SameFile,
     /// It came from an import that did not record its file names.
     UnknownFile,
-    /// It came from another file, or an operator may have written it.
+    /// It came from another file.
     Elsewhere,
 }
 
@@ -99,48 +98,6 @@ fn extends(id: &str, base: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
 }
 
-/// Whether a primitive without the `MARK` attribute looks like the output of an earlier release.
-/// `units` are the top-level resources that have a stickiness and a location score on one of the
-/// imported hosts.
-fn has_unmarked_form(primitive: &Element, top: &str, units: &[&str]) -> bool {
-    let id = id_of(primitive);
-    let param = |name| attribute(primitive, "instance_attributes", name);
-    let has_operation = |name: &str| {
-        let mut all = primitive.descendants();
-        all.any(|op| op.is("op") && op.get("name") == Some(name) && op.get("interval") == Some("0"))
-    };
-    let agent = (primitive.get("provider"), primitive.get("type"));
-    if agent == (Some("systole"), Some("Dummy")) {
-        return units.contains(&id);
-    }
-    if units.is_empty() || !has_operation("start") || !has_operation("stop") {
-        return false;
-    }
-    let has_prefix = |all: &[&str]| all.iter().any(|prefix| id.starts_with(prefix));
-    let number = id.rsplit_once("-ip-").map(|(_, number)| number);
-    let is_numbered = number.is_some_and(|number| number.parse::<u32>().is_ok());
-    match agent {
-        (_, Some("IPaddr2")) if !is_numbered && !units.contains(&id) => false,
-        // Earlier releases left a removed address in the configuration, outside its group.
-        (Some("systole"), Some("IPaddr2" | "Routes" | "vrrp")) => units.iter().any(|unit| {
-            let is_part = id.contains("-ip-") || id.ends_with("-routes");
-            extends(id, unit) && (top == *unit || top == id && is_part)
-        }),
-        (Some("systole"), Some("check")) => {
-            has_prefix(&["check-", "process-", "file-", "settled-"])
-                && param("attribute").is_some_and(|name| extends(id, name))
-        }
-        (Some("systole"), Some("VirtualServer")) => {
-            has_prefix(&["vs-"]) && top == format!("{id}-all")
-        }
-        (Some("systole"), Some("process")) => has_prefix(&["notify-reader"]),
-        (Some("heartbeat"), Some("ethmonitor")) => {
-            has_prefix(&["link-"]) && param("name").is_some_and(|it| it.starts_with("ethmonitor-"))
-        }
-        _ => false,
-    }
-}
-
 impl PreviousImport {
     /// Finds the earlier import for `hosts`. Failover units of other hosts are not part of it.
     /// `files` are the names of the files being imported.
@@ -158,14 +115,6 @@ impl PreviousImport {
                 here.insert(resource);
             }
         }
-        let units: Vec<&str> = resources
-            .iter()
-            .filter(|top| attribute(top, "meta_attributes", "resource-stickiness").is_some())
-            .map(|top| id_of(top))
-            .filter(|id| here.contains(id))
-            .collect();
-        let mut all = resources.iter().flat_map(|top| top.descendants());
-        let has_marks = all.any(is_marked);
         let mut previous = PreviousImport {
             hosts,
             ..PreviousImport::default()
@@ -178,24 +127,19 @@ impl PreviousImport {
             for primitive in members.chain(element.is("primitive").then_some(element)) {
                 let id = id_of(primitive).to_owned();
                 previous.resource_ids.insert(id.clone());
-                let is_marked = is_marked(primitive);
-                if is_foreign || !is_marked && !has_unmarked_form(primitive, top, &units) {
+                if is_foreign || !is_marked(primitive) {
                     if element.is("group") {
                         previous.added_members.push((top.to_owned(), id));
                     }
                     continue;
                 }
                 let kind = primitive.get("type").unwrap_or_default();
-                // An ungrouped primitive with a stickiness and a location constraint may have been
-                // written by an operator. Its form alone therefore does not prove that it was
-                // imported.
-                let is_lone_unit = units.contains(&id.as_str());
                 let origin = match attribute(primitive, "meta_attributes", FILES_ATTRIBUTE) {
                     Some(names) if names.split('/').any(|it| files.contains(&it)) => {
                         Origin::SameFile
                     }
-                    None if is_marked || !has_marks && !is_lone_unit => Origin::UnknownFile,
-                    _ => Origin::Elsewhere,
+                    None => Origin::UnknownFile,
+                    Some(_) => Origin::Elsewhere,
                 };
                 previous.primitives.push(ImportedPrimitive {
                     id,

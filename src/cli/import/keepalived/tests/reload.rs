@@ -153,27 +153,6 @@ fn additions_and_other_hosts_are_left_alone() {
     }
 }
 
-/// Earlier releases did not set the `imported-from` meta attribute. When they repeated an import,
-/// addresses that had been removed from the file stayed in the configuration.
-#[test]
-fn import_of_an_earlier_release_is_adopted() {
-    let ops = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";
-    let address = |id: u8, n: u8| {
-        format!("primitive V-ip-{id} ocf:systole:IPaddr2 params ip=10.0.0.{n} {ops}\n")
-    };
-    let mut document = configured(&format!(
-        "{}{}{}group V V-ip-1 V-ip-2 meta resource-stickiness=0\nlocation V-on-a V 150: a\n\
-         primitive link-eth1 ocf:heartbeat:ethmonitor params interface=eth1 name=ethmonitor-eth1 {ops}\n\
-         clone link-eth1-clone link-eth1\nlocation V-if-ethmonitor-eth1 V rule -inf: ethmonitor-eth1 eq 0\n",
-        address(3, 3),
-        address(1, 2),
-        address(2, 3),
-    ));
-    let after = addresses_after(&mut document, &instance("V", &[3]));
-    assert_eq!(after, "V/V-ip-2=3");
-    assert!(!show(&document).contains("eth1"));
-}
-
 #[test]
 fn address_of_another_resource_is_refused() {
     let mut document = configured("primitive own ocf:heartbeat:IPaddr2 params ip=10.0.0.1");
@@ -185,7 +164,7 @@ fn address_of_another_resource_is_refused() {
 }
 
 #[test]
-fn resources_that_resemble_an_earlier_release_stay() {
+fn resources_that_resemble_imported_ones_stay() {
     let ops = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";
     let address =
         |id: &str, n: u8| format!("primitive {id} ocf:systole:IPaddr2 params ip=10.0.0.{n} {ops}");
@@ -193,7 +172,7 @@ fn resources_that_resemble_an_earlier_release_stay() {
         "{} meta resource-stickiness=100\nlocation own-on-a own 50: a\n{}\n{}\n\
          group V V-ip-1 V-extra meta resource-stickiness=0\nlocation V-on-a V 150: a\n",
         address("own", 9),
-        address("V-ip-1", 1),
+        address("V-ip-1", 1) + " meta imported-from=keepalived",
         address("V-extra", 8),
     ));
     let superseded = reload(&mut document, &instance("V", &[1]), false);
