@@ -95,7 +95,7 @@ impl Shell {
 
     /// Prints a report as indented JSON with sorted keys.
     pub(crate) fn print_json(&mut self, report: &impl serde::Serialize) -> Result<(), Failure> {
-        self.print_line(&format!("{:#}", crate::show::json_fields::to_json(report)))
+        self.print_line(&format!("{:#}", serde_json::json!(report)))
     }
 
     /// Prints text, wrapped to the width of the terminal if there is one.

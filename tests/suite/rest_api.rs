@@ -90,20 +90,13 @@ const MOVING: [&str; 8] = [
     "score",
 ];
 
-/// Whether `crm` outputs this field next to a legacy field. In the API, it replaces that field.
-fn is_beside(name: &str) -> bool {
-    name.ends_with("_at") || name.ends_with("_word") || name == "proven"
-}
-
-/// Asserts that the API response matches the `crm` output. The API formats times as timestamps and
-/// drops the `_s` suffix.
+/// Asserts that the API response matches the `crm` output.
 fn same(crm: &Value, web: &Value, at: &str) {
     match (crm, web) {
         (Value::Object(crm), Value::Object(web)) => {
-            let counts = |name: &String| !MOVING.contains(&name.as_str()) && !is_beside(name);
+            let counts = |name: &String| !MOVING.contains(&name.as_str());
             for (name, value) in crm.iter().filter(|(name, _)| counts(name)) {
-                let mended = name.strip_suffix("_s").unwrap_or(name);
-                let found = web.get(name).or_else(|| web.get(mended));
+                let found = web.get(name);
                 let found = found.unwrap_or_else(|| panic!("{at}: no {name} in {web:?}"));
                 same(value, found, &format!("{at}/{name}"));
             }
@@ -116,10 +109,6 @@ fn same(crm: &Value, web: &Value, at: &str) {
             for (number, (crm, web)) in crm.iter().zip(web).enumerate() {
                 same(crm, web, &format!("{at}/{number}"));
             }
-        }
-        (Value::Number(seconds), Value::String(time)) => {
-            let time: jiff::Timestamp = time.parse().unwrap_or_else(|e| panic!("{at}: {e}"));
-            assert_eq!(Some(time.as_second()), seconds.as_i64(), "{at}");
         }
         _ => assert_eq!(crm, web, "{at}"),
     }

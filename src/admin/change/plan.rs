@@ -27,7 +27,7 @@ use super::{
 
 /// Identifies a previewed plan, so that a commit has exactly the previewed effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = PlanIdentifier))]
 pub struct Mark {
     /// Configuration version that the plan was computed for: `ADMIN_EPOCH.EPOCH`.
     pub version: String,
@@ -70,7 +70,7 @@ pub struct Plan {
 
 /// Temporary or permanent downtime of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ServiceInterruption))]
 pub struct Interrupted {
     /// Id of the primitive resource.
     pub resource: String,
@@ -91,7 +91,7 @@ pub struct Interrupted {
 
 /// A warning to review before committing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = PlanWarning))]
 pub struct GuardRail {
     /// Machine-readable kind.
     pub kind: &'static str,

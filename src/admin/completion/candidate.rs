@@ -6,7 +6,7 @@ use crate::xml::Element;
 
 /// A completion candidate.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = CompletionCandidate))]
 pub struct Candidate {
     /// The text to insert. If it ends in `=` or `:`, the word continues.
     pub text: String,

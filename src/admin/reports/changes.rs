@@ -4,23 +4,21 @@ use serde::Serialize;
 
 use crate::{
     language::SecretMasker,
-    raft::{AffectedObject, HistoryEntry},
-    show::json_fields::format_rfc3339,
+    raft::{AffectedObject, HistoryEntry, ObjectChangeKind},
+    show::time::Time,
     xml::{Limits, parse, write},
 };
 
 /// A configuration change, with secrets masked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ConfigurationChange))]
 pub struct ChangeReport {
     /// Number in the configuration history.
     pub number: u64,
     /// Raft log index.
     pub index: u64,
-    /// Unix time of the change, in seconds.
-    #[serde(rename = "time")]
-    pub time_s: i64,
-    /// The same time in RFC 3339 format.
-    pub at: String,
+    /// When the change was made.
+    pub time: Time,
     /// CIB version.
     pub version: String,
     /// The program that made the change.
@@ -34,11 +32,29 @@ pub struct ChangeReport {
     /// The user's comment.
     pub comment: String,
     /// The affected objects.
-    pub objects: Vec<AffectedObject>,
+    pub objects: Vec<ChangedObject>,
     /// The change as an XML patch, if available.
     pub patch: Option<String>,
     /// The resulting configuration as XML, if available.
     pub configuration: Option<String>,
+}
+
+/// An affected object, and how it changed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ChangedObject {
+    id: String,
+    #[cfg_attr(feature = "openapi", schema(value_type = String))]
+    how: ObjectChangeKind,
+}
+
+impl From<AffectedObject> for ChangedObject {
+    fn from(object: AffectedObject) -> Self {
+        Self {
+            id: object.id,
+            how: object.how,
+        }
+    }
 }
 
 impl ChangeReport {
@@ -48,15 +64,14 @@ impl ChangeReport {
         Self {
             number: entry.number,
             index: entry.index,
-            time_s: entry.time_s,
-            at: format_rfc3339(entry.time_s.saturating_mul(1000)),
+            time: Time::from_seconds(entry.time_s),
             version: entry.version.clone(),
             client: entry.client.clone(),
             user: entry.user.clone(),
             uid: entry.uid,
             node: entry.node.clone(),
             comment: entry.comment.clone(),
-            objects: entry.objects.clone(),
+            objects: entry.objects.iter().cloned().map(Into::into).collect(),
             patch: entry.patch.as_deref().and_then(mask_secrets),
             configuration: entry.configuration.as_deref().and_then(mask_secrets),
         }

@@ -39,7 +39,7 @@ pub struct DrillReport {
 
 /// Predicted outcome for a resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Fate))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ResourceOutcome {
     /// The primitive's id.
     pub resource: String,
@@ -68,7 +68,7 @@ pub struct ResourceOutcome {
 
 /// Remaining capacity of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Left))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RemainingCapacity {
     /// The node's name.
     pub node: String,

@@ -26,19 +26,17 @@ use crate::{
     ops::{object, transition_archive},
     rpc::Paths,
     scheduler_inputs,
-    show::json_fields::format_rfc3339,
+    show::time::Time,
     terms::CrmExit,
     xml::Element,
 };
 
 /// An event in the cluster's history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Event))]
 pub struct EventReport {
-    /// Unix time in seconds.
-    #[serde(rename = "time")]
-    pub time_s: i64,
-    /// The same time in RFC 3339 format.
-    pub at: String,
+    /// When it happened.
+    pub time: Time,
     /// `change`, `transition`, `fencing` or `operation`.
     pub kind: &'static str,
     /// Description of the event.
@@ -50,8 +48,7 @@ pub struct EventReport {
 impl From<&ClusterEventRecord> for EventReport {
     fn from(event: &ClusterEventRecord) -> Self {
         Self {
-            time_s: event.time_s,
-            at: format_rfc3339(event.time_s.saturating_mul(1000)),
+            time: Time::from_seconds(event.time_s),
             kind: event.kind.as_str(),
             text: event.text.clone(),
             about: event.about.clone(),
@@ -161,7 +158,7 @@ fn transitions(
         let about = report.summary.iter().flat_map(|line| split_words(line));
         let about = about.filter(|word| named.contains(word));
         events.push(ClusterEventRecord {
-            time_s: report.time_s,
+            time_s: report.time.seconds(),
             kind: ClusterEventKind::Transition,
             number: i64::from(name.name.number),
             text: format!("{name}: {what}"),

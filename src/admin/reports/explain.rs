@@ -13,7 +13,6 @@ use crate::{
     failure::Failure,
     ops::{resource::unknown_resource_error, transition_archive},
     scheduler_inputs,
-    show::json_fields::TimeFormat,
     terms::CrmExit,
     xml::Limits,
 };
@@ -24,7 +23,6 @@ pub fn explain_resource(
     access: &mut dyn Access,
     id: &str,
     only: Option<&str>,
-    format: TimeFormat,
 ) -> Result<Vec<ResourceExplanation>, Failure> {
     let context = ExplainContext::load_current(access)?;
     let only = only.map(|name| context.find_node(name)).transpose()?;
@@ -32,9 +30,7 @@ pub fn explain_resource(
         .find_resource(id)
         .ok_or_else(|| unknown_resource_error(context.cib.root(), id))?;
     let output = agent_output::fetch_failure_output(access, &context, rsc);
-    Ok(resource::explain_primitives(
-        &context, rsc, only, &output, format,
-    ))
+    Ok(resource::explain_primitives(&context, rsc, only, &output))
 }
 
 /// Explains a node's state and resources.
@@ -45,12 +41,9 @@ pub fn explain_node(access: &mut dyn Access, name: &str) -> Result<NodeExplanati
 }
 
 /// Explains each action of a saved transition.
-pub fn explain_transition(
-    saved: scheduler_inputs::SavedInput,
-    format: TimeFormat,
-) -> TransitionExplanation {
+pub fn explain_transition(saved: scheduler_inputs::SavedInput) -> TransitionExplanation {
     let name = saved.name.to_string();
-    transition::explain(&evaluate(saved), Some(&name), format).1
+    transition::explain(&evaluate(saved), Some(&name)).1
 }
 
 fn evaluate(saved: scheduler_inputs::SavedInput) -> ExplainContext {

@@ -5,6 +5,7 @@ use serde::Serialize;
 use crate::{
     balance::status::{Server, VirtualServerState},
     policy::{NodeIdx, RscIdx, facts::Facts},
+    show::time::Time,
     show::virtual_server::{
         configured_servers, is_director, is_speaker, is_virtual_server, speaker_statuses,
         virtual_server_statuses, weights,
@@ -14,6 +15,7 @@ use crate::{
 
 /// A virtual server's state on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = VirtualServer))]
 pub struct VirtualServerStatus {
     /// Its name, if the resource is a director.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -44,6 +46,7 @@ pub struct VirtualServerStatus {
 
 /// A real server behind a virtual server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = RealServer))]
 pub struct RealServerStatus {
     /// Address and port.
     pub server: String,
@@ -61,21 +64,20 @@ pub struct RealServerStatus {
     pub check: Option<String>,
     /// Why that check fails.
     pub reason: Option<String>,
-    /// Unix time at which the real server went down, in seconds.
-    #[serde(rename = "down_since")]
-    pub down_since_s: Option<i64>,
+    /// When the real server went down.
+    pub down_since: Option<Time>,
 }
 
 /// A VRRP speaker's state on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Speaker))]
 pub struct SpeakerStatus {
     /// The node's name.
     pub node: String,
     /// The VRRP state.
     pub state: String,
-    /// Unix time at which it entered that state, in seconds.
-    #[serde(rename = "since")]
-    pub since_s: i64,
+    /// When it entered that state.
+    pub since: Time,
     /// Description of the state.
     pub text: String,
     /// The speaker's priority.
@@ -92,7 +94,7 @@ pub struct SpeakerStatus {
 
 /// VRRP advertisements that the speaker discarded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Dropped))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DroppedAdvertisements {
     /// The sender's address.
     pub from: String,
@@ -178,7 +180,7 @@ fn real_server(server: &Server) -> RealServerStatus {
         connections: server.connections,
         check: failure.map(|failure| failure.check.clone()),
         reason: failure.map(|failure| failure.why.clone()),
-        down_since_s: failure.map(|failure| failure.since_s),
+        down_since: failure.map(|failure| Time::from_seconds(failure.since_s)),
     }
 }
 
@@ -186,7 +188,7 @@ fn speaker(node: String, state: SpeakerState) -> SpeakerStatus {
     SpeakerStatus {
         node,
         state: state.state,
-        since_s: state.since_s,
+        since: Time::from_seconds(state.since_s),
         text: state.text,
         priority: state.priority,
         master: state.master.map(|address| address.to_string()),

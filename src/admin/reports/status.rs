@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize as _, Serialize};
-use serde_json::Value;
 
+use super::cluster::{DaemonDetails, Path, Trial};
 use super::load_balancer::{self, SpeakerStatus, VirtualServerStatus};
 use crate::{
     access::Access,
@@ -24,13 +24,13 @@ use crate::{
         RscIdx,
         facts::{Facts, FailedOp, Node, ResourceKind},
     },
-    rpc::{PathStatus, UnconfirmedChangeInfo},
-    show,
+    show::{self, time::Time},
     terms::OcfExit,
 };
 
 /// The full status. Fields that only the daemon knows are `None` for a CIB file.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Status))]
 pub struct StatusReport {
     /// The cluster's name.
     pub cluster: Option<String>,
@@ -44,9 +44,8 @@ pub struct StatusReport {
     pub this_node: Option<String>,
     /// The CIB version: `ADMIN_EPOCH.EPOCH.NUM_UPDATES`.
     pub cib: String,
-    /// Unix time of the report, in seconds.
-    #[serde(rename = "time")]
-    pub time_s: i64,
+    /// When the report was made.
+    pub time: Time,
     /// All nodes.
     pub nodes: Vec<NodeStatus>,
     /// The top-level resources.
@@ -60,17 +59,18 @@ pub struct StatusReport {
     #[serde(rename = "votes")]
     pub voters: Option<Vec<u64>>,
     /// Network paths from the responding node to its peers.
-    pub paths: Option<Vec<PathStatus>>,
+    pub paths: Option<Vec<Path>>,
     /// Additional daemon status, which has no fixed schema.
-    pub more: Option<Value>,
+    pub more: Option<DaemonDetails>,
     /// Move and ban constraints.
     pub moves: Vec<MoveConstraint>,
     /// The change that is awaiting confirmation.
-    pub trial: Option<UnconfirmedChangeInfo>,
+    pub trial: Option<Trial>,
 }
 
 /// The status of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Node))]
 pub struct NodeStatus {
     /// The node's id.
     pub id: String,
@@ -89,6 +89,7 @@ pub struct NodeStatus {
     /// Whether it is shutting down.
     pub shutdown: bool,
     /// Node attributes, except those that start with `#`. Secrets are masked.
+    #[cfg_attr(feature = "openapi", schema(value_type = Object))]
     pub attributes: BTreeMap<String, String>,
     /// Number of resources that run on it.
     pub resources_running: u64,
@@ -98,20 +99,19 @@ pub struct NodeStatus {
 
 /// The mechanism that ensures a lost node runs no resources.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Protection))]
 pub struct NodeProtection {
     /// `fencing`, `watchdog`, `lease`, `nothing` or `unknown`.
     pub by: &'static str,
     /// Description of the mechanism.
     pub text: String,
-    /// For a lost node: `lease`, `watchdog`, or the name of the node that fenced it.
-    pub proof: Option<String>,
-    /// `proof` in structured form.
-    pub proven: Option<LossProof>,
+    /// How the loss of the node was proven, if it is lost.
+    pub proof: Option<LossProof>,
 }
 
 /// How the loss of a node was proven.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Proof))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LossProof {
     /// The kind of proof.
     pub level: ProofLevel,
@@ -121,7 +121,7 @@ pub struct LossProof {
 
 /// A kind of proof that a lost node runs no resources.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Level))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ProofLevel {
     /// The node was powered off.
@@ -148,6 +148,7 @@ impl LossProof {
 
 /// The status of a resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Resource))]
 pub struct ResourceStatus {
     /// The resource's id.
     pub id: String,
@@ -175,11 +176,13 @@ pub struct ResourceStatus {
 
 /// The part of a resource's status that depends on whether it has members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ResourceContent))]
 #[serde(untagged)]
 pub enum ResourceDetails {
     /// A group, clone or bundle.
     Collective {
         /// Its members or instances.
+        #[cfg_attr(feature = "openapi", schema(no_recursion))]
         members: Vec<ResourceStatus>,
     },
     /// A resource without members.
@@ -207,7 +210,7 @@ pub enum ResourceDetails {
 
 /// A failed resource operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Failed))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FailedOperation {
     /// The resource's id.
     pub resource: String,
@@ -225,7 +228,7 @@ pub struct FailedOperation {
 
 /// A problem that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Trouble))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterProblem {
     /// The affected object: `node n1`, `resource db` or `cluster`.
     pub what: String,
@@ -237,6 +240,7 @@ pub struct ClusterProblem {
 
 /// A move or ban constraint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Move))]
 pub struct MoveConstraint {
     /// The constraint's id.
     pub id: String,
@@ -248,16 +252,14 @@ pub struct MoveConstraint {
     pub ban: bool,
     /// The role to which it is limited.
     pub role: Option<String>,
-    /// Unix time at which it expires, in seconds.
-    #[serde(rename = "until")]
-    pub until_s: Option<i64>,
+    /// When it expires.
+    pub until: Option<Time>,
     /// Seconds until it expires.
     pub remaining_s: Option<i64>,
     /// The user who created it.
     pub by: Option<String>,
-    /// Unix time at which it was created, in seconds.
-    #[serde(rename = "since")]
-    pub since_s: Option<i64>,
+    /// When it was created.
+    pub since: Option<Time>,
 }
 
 /// Builds the status report.
@@ -282,7 +284,7 @@ pub fn build(access: &mut dyn Access) -> Result<StatusReport, Failure> {
             "{}.{}.{}",
             version.admin_epoch, version.epoch, version.num_updates
         ),
-        time_s: now_s,
+        time: Time::from_seconds(now_s),
         nodes: facts
             .nodes
             .iter()
@@ -300,12 +302,15 @@ pub fn build(access: &mut dyn Access) -> Result<StatusReport, Failure> {
             .collect(),
         problems: problems.into_iter().map(problem).collect(),
         voters: cluster.and_then(|cluster| Vec::deserialize(&cluster.more["voters"]).ok()),
-        paths: cluster.map(|cluster| cluster.links.clone()),
+        paths: cluster.map(|cluster| cluster.links.iter().cloned().map(Path::from).collect()),
         more: cluster
             .map(|cluster| cluster.more.clone())
-            .filter(|more| !more.is_null()),
+            .filter(|more| !more.is_null())
+            .map(DaemonDetails::from),
         moves: moves.iter().map(|it| move_constraint(it, now_s)).collect(),
-        trial: cluster.and_then(|cluster| cluster.trial.clone()),
+        trial: cluster
+            .and_then(|cluster| cluster.trial.clone())
+            .map(Trial::from),
     })
 }
 
@@ -329,8 +334,7 @@ fn node(node: &Node, protections: &[show::Protection]) -> NodeStatus {
         protection: protection.map(|it| NodeProtection {
             by: it.by,
             text: it.text.clone(),
-            proof: it.proof.clone(),
-            proven: it.proof.as_deref().map(LossProof::parse),
+            proof: it.proof.as_deref().map(LossProof::parse),
         }),
     }
 }
@@ -413,30 +417,21 @@ fn move_constraint(constraint: &MoveRecord, now_s: i64) -> MoveConstraint {
         node: it.node.clone(),
         ban: it.ban,
         role: it.role.clone(),
-        until_s: it.until_s,
+        until: it.until_s.map(Time::from_seconds),
         remaining_s: it.until_s.map(|end| (end - now_s).max(0)),
         by: constraint.by.clone(),
-        since_s: constraint.since_s,
+        since: constraint.since_s.map(Time::from_seconds),
     }
-}
-
-/// Returns move and ban constraints as JSON values.
-pub fn move_values(constraints: &[MoveRecord], now_s: i64) -> Vec<Value> {
-    let moves = constraints
-        .iter()
-        .map(|constraint| move_constraint(constraint, now_s));
-    moves.map(|it| show::json_fields::to_json(&it)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::show::json_fields::to_json;
     use serde_json::json;
 
     #[test]
     fn proof_has_a_level_and_an_optional_node() {
-        let proof = |text: &str| to_json(&LossProof::parse(text));
+        let proof = |text: &str| json!(LossProof::parse(text));
         assert_eq!(proof("host1"), json!({"level": "fenced", "by": "host1"}));
         assert_eq!(proof("lease"), json!({"level": "lease", "by": null}));
     }

@@ -17,7 +17,7 @@ use crate::{
     },
     policy::{Input, schedule},
     scheduler_inputs::{InputName, SavedInput},
-    show::json_fields::{TimeFields, TimeFormat},
+    show::time::Time,
     xml::Element,
 };
 
@@ -31,12 +31,8 @@ pub struct TransitionReport {
     pub input: String,
     /// The transition's number, if recorded.
     pub transition: Option<i64>,
-    /// Unix time at which it was computed, in seconds.
-    #[serde(skip)]
-    pub time_s: i64,
-    /// The same time, formatted.
-    #[serde(flatten)]
-    pub time: TimeFields,
+    /// When it was computed.
+    pub time: Time,
     /// Version of the CIB that it was computed from.
     pub version: String,
     /// Number of actions.
@@ -62,8 +58,7 @@ impl TransitionReport {
             name: saved.name,
             input: entry.to_string(),
             transition: saved.transition,
-            time_s,
-            time: TimeFields::new(time_s, TimeFormat::Cli),
+            time: Time::from_seconds(time_s),
             version: Version::from_element(cib).to_string(),
             actions: outcome.graph.synapses.len(),
             summary: summary(&outcome),

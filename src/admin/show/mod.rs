@@ -14,7 +14,6 @@ pub mod daemon;
 mod fencing;
 mod history;
 #[doc(hidden)]
-pub mod json_fields;
 #[doc(hidden)]
 pub mod monitor;
 mod moves;
@@ -34,6 +33,7 @@ mod sections;
 pub mod service_states;
 mod status;
 #[doc(hidden)]
+pub mod time;
 pub mod virtual_server;
 mod watchdog;
 pub mod xml;

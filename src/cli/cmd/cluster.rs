@@ -126,9 +126,7 @@ fn run_bootstrap_command(command: &[&str], words: Vec<String>) -> Result<(), Fai
 fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
     let status = cluster_status(&mut *shell.access)?;
     if json {
-        let mut value = serde_json::to_value(&status).unwrap_or_default();
-        show::json_fields::add_normalized_fields(&mut value);
-        return shell.print_line(&format!("{value:#}"));
+        return shell.print_json(&crate::reports::cluster::Cluster::from(status));
     }
     let leader = status
         .members

@@ -10,7 +10,6 @@ use crate::{
     reports::explain::load_transition,
     rpc::Paths,
     shell::Shell,
-    show::json_fields::TimeFormat,
 };
 
 /// Runs `crm explain`.
@@ -23,15 +22,11 @@ pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
         .with_hint("specify either --transition [NUMBER] or a resource")),
         (Some(name_or_path), []) if name_or_path.is_empty() => {
             let context = ExplainContext::load_current(&mut *shell.access)?;
-            print_explanation(
-                shell,
-                explain,
-                transition::explain(&context, None, TimeFormat::Cli),
-            )
+            print_explanation(shell, explain, transition::explain(&context, None))
         }
         (Some(name_or_path), []) => {
             let (context, name) = load_transition(&Paths::from_env().data, name_or_path)?;
-            let explained = transition::explain(&context, Some(&name), TimeFormat::Cli);
+            let explained = transition::explain(&context, Some(&name));
             print_explanation(shell, explain, explained)
         }
         (None, ["node", name]) => {
@@ -62,8 +57,7 @@ pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
             };
             let words = agent_output::fetch_failure_output(&mut *shell.access, &context, rsc);
             if explain.json {
-                let reports =
-                    resource::explain_primitives(&context, rsc, only_node, &words, TimeFormat::Cli);
+                let reports = resource::explain_primitives(&context, rsc, only_node, &words);
                 return shell.print_json(&reports);
             }
             let text = resource::format_text(&context, rsc, only_node, explain.scores);

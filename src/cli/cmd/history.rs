@@ -108,7 +108,7 @@ fn load_summaries(shell: &mut Shell, last: usize) -> Result<Vec<TransitionReport
                 let mut line = TransitionReport::new(entry, &saved);
                 line.summary
                     .retain(|action| shell.past.shows_action(action));
-                if shell.past.shows_time(line.time_s) {
+                if shell.past.shows_time(line.time.seconds()) {
                     lines.push(line);
                 }
             }
@@ -126,7 +126,7 @@ fn as_text(line: &TransitionReport, max_actions: usize) -> String {
     let mut out = format!(
         "{:<14} {}{number}, CIB {}, {} actions",
         line.input,
-        DateTime::from_epoch(line.time_s),
+        DateTime::from_epoch(line.time.seconds()),
         line.version,
         line.actions
     );

@@ -26,7 +26,6 @@ use crate::{
     shell::Shell,
     show::{
         self, DisplayOptions, FencingHistoryView, PageEntry, TextPage,
-        json_fields::{self, to_json},
         monitor::{self, MonitorFormat, MonitorOptions, SectionChange, Sections},
     },
     terminal::{
@@ -116,8 +115,7 @@ fn monitor_options(status: &StatusArgs) -> Option<MonitorOptions> {
 
 fn status_text(shell: &mut Shell, status: &StatusArgs) -> Result<String, Failure> {
     if status.json {
-        let mut value = to_json(&reports::status::build(&mut *shell.access)?);
-        json_fields::add_normalized_fields(&mut value);
+        let value = serde_json::json!(reports::status::build(&mut *shell.access)?);
         return Ok(format!("{value:#}"));
     }
     let (cib, cluster) = shell.access.whole()?;

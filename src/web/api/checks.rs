@@ -4,11 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use super::problem::Problem;
 use super::request::{ApiRequest, ApiResponse};
-use super::status::{Move, full_status};
+use super::status::full_status;
 use systole_admin::access::Access as _;
 use systole_admin::analysis::doctor::Finding;
 use systole_admin::reports::doctor::run_checks;
 use systole_admin::reports::drill::{DrillReport, Scenario, simulate};
+use systole_admin::reports::status::MoveConstraint;
 
 /// The failure to simulate. If empty, the loss of each node is simulated separately.
 #[derive(Debug, Default, Deserialize)]
@@ -41,7 +42,7 @@ pub(super) struct Findings {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Moves {
-    moves: Vec<Move>,
+    moves: Vec<MoveConstraint>,
 }
 
 pub(super) fn run_drill(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {

@@ -30,7 +30,7 @@ use super::status_cache::{
 use crate::change_feed::FeedEntry;
 use crate::rpc::Caller;
 use crate::subscribers::SubscriberHub;
-use systole_admin::show::json_fields::format_rfc3339;
+use systole_admin::show::time::Time;
 
 /// Heartbeat interval. An open page marks itself stale after a few seconds without events.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -260,7 +260,7 @@ impl EventSubscriber {
         for record in &entry.operations {
             let operation = json!({
                 "index": entry.index,
-                "time": format_rfc3339(record.time_s.saturating_mul(1000)),
+                "time": Time::from_seconds(record.time_s),
                 "text": record.text,
                 "about": record.about,
                 "failed": record.failed,

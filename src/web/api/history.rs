@@ -3,7 +3,6 @@
 use axum::http::StatusCode;
 use serde::Serialize;
 
-use super::formats::{Time, convert_all};
 use super::problem::Problem;
 use super::request::{ApiRequest, ApiResponse};
 use crate::rpc::AdminRequest;
@@ -17,40 +16,18 @@ use systole_admin::reports::explain::explain_transition;
 use systole_admin::reports::transitions::{self, TransitionReport};
 use systole_admin::scheduler_inputs::{InputName, SavedInput};
 use systole_admin::show::changes::masked_diff;
-use systole_admin::show::json_fields::TimeFormat;
-use systole_protocol::raft::{AffectedObject, ObjectChangeKind};
+use systole_admin::show::time::Time;
 
 /// Default number of entries returned.
 const DEFAULT_ENTRIES: u64 = 100;
 /// Maximum number of entries returned; the cluster retains no more.
 const MAX_ENTRIES: u64 = 500;
 
-/// An event in the cluster's history.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-struct Event {
-    time: Time,
-    kind: &'static str,
-    text: String,
-    about: Vec<String>,
-}
-
-impl From<EventReport> for Event {
-    fn from(report: EventReport) -> Self {
-        Self {
-            time: Time::from_seconds(report.time_s),
-            kind: report.kind,
-            text: report.text,
-            about: report.about,
-        }
-    }
-}
-
 /// Cluster events, oldest first, as printed by `crm history log --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct History {
-    events: Vec<Event>,
+    events: Vec<EventReport>,
 }
 
 /// A transition computed by a coordinator, and its actions.
@@ -72,7 +49,7 @@ impl From<TransitionReport> for Transition {
         Self {
             input: report.name.to_string(),
             transition: report.transition,
-            time: Time::from_seconds(report.time_s),
+            time: report.time,
             version: report.version,
             actions: report.actions as u64,
             summary: report.summary,
@@ -100,66 +77,11 @@ pub(super) struct Transitions {
     missing: Vec<MissingNode>,
 }
 
-/// A configuration change.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(super) struct ConfigurationChange {
-    number: u64,
-    index: u64,
-    time: Time,
-    version: String,
-    client: String,
-    user: String,
-    uid: Option<u32>,
-    node: String,
-    comment: String,
-    objects: Vec<ChangedObject>,
-    patch: Option<String>,
-    configuration: Option<String>,
-}
-
-impl From<ChangeReport> for ConfigurationChange {
-    fn from(report: ChangeReport) -> Self {
-        Self {
-            number: report.number,
-            index: report.index,
-            time: Time::from_seconds(report.time_s),
-            version: report.version,
-            client: report.client,
-            user: report.user,
-            uid: report.uid,
-            node: report.node,
-            comment: report.comment,
-            objects: convert_all(report.objects),
-            patch: report.patch,
-            configuration: report.configuration,
-        }
-    }
-}
-
-/// An affected object, and how it changed.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-struct ChangedObject {
-    id: String,
-    #[cfg_attr(test, schema(value_type = String))]
-    how: ObjectChangeKind,
-}
-
-impl From<AffectedObject> for ChangedObject {
-    fn from(object: AffectedObject) -> Self {
-        Self {
-            id: object.id,
-            how: object.how,
-        }
-    }
-}
-
 /// Configuration changes, oldest first, as printed by `crm cib log --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Changes {
-    changes: Vec<ConfigurationChange>,
+    changes: Vec<ChangeReport>,
 }
 
 /// The difference between the configurations after two changes, as printed by `crm cib diff`.
@@ -184,7 +106,7 @@ pub(super) fn list_history(request: &mut ApiRequest) -> Result<ApiResponse, Prob
     let usage = |detail: String| Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, "");
     let since_s = request
         .optional_param("since")
-        .map(Time::parse_unix_seconds)
+        .map(|text| text.parse().map(Time::seconds))
         .transpose();
     let (since_s, last) = (since_s.map_err(usage)?, entry_limit(request)?);
     let about = request
@@ -195,14 +117,13 @@ pub(super) fn list_history(request: &mut ApiRequest) -> Result<ApiResponse, Prob
         .filter(|it| !it.is_empty())
         .map(str::to_owned)
         .collect();
-    let found = events::list(
+    let events = events::list(
         &mut request.access,
         &request.data_dir,
         &about,
         since_s,
         last,
     )?;
-    let events = convert_all(found);
     ApiResponse::json(History { events })
 }
 
@@ -214,7 +135,7 @@ pub(super) fn list_transitions(request: &mut ApiRequest) -> Result<ApiResponse, 
         why: it.why,
     });
     ApiResponse::json(Transitions {
-        transitions: convert_all(found),
+        transitions: found.into_iter().map(Transition::from).collect(),
         missing: missing.collect(),
     })
 }
@@ -238,10 +159,7 @@ fn fetch_scheduler_input(request: &mut ApiRequest) -> Result<SavedInput, Problem
 }
 
 pub(super) fn get_explanation(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    ApiResponse::json(explain_transition(
-        fetch_scheduler_input(request)?,
-        TimeFormat::Rfc3339,
-    ))
+    ApiResponse::json(explain_transition(fetch_scheduler_input(request)?))
 }
 
 pub(super) fn get_graph(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
@@ -261,7 +179,7 @@ pub(super) fn list_changes(request: &mut ApiRequest) -> Result<ApiResponse, Prob
     let reports = found[newest..]
         .iter()
         .map(|it| ChangeReport::new(it, &secrets));
-    let changes = reports.map(ConfigurationChange::from).collect();
+    let changes = reports.collect();
     ApiResponse::json(Changes { changes })
 }
 
@@ -278,9 +196,7 @@ pub(super) fn get_change(request: &mut ApiRequest) -> Result<ApiResponse, Proble
     let secrets = request.access.secrets()?;
     let Some((from, to)) = param.split_once("..") else {
         let found = fetch_entry(&mut request.access, number(&param)?)?;
-        return ApiResponse::json(ConfigurationChange::from(ChangeReport::new(
-            &found, &secrets,
-        )));
+        return ApiResponse::json(ChangeReport::new(&found, &secrets));
     };
     let (from, to) = (number(from)?, number(to)?);
     let old = configuration_after(&fetch_entry(&mut request.access, from)?)?;

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::deletions::DeletionPolicy;
-use super::formats::Trial;
 use super::problem::Problem;
 use super::query_flags::{QueryFlags, take_node};
 use super::request::{ApiRequest, ApiResponse, deserialize_body};
@@ -21,6 +20,7 @@ use systole_admin::change::{
 use systole_admin::duration::parse_seconds;
 use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::fetch_entry;
+use systole_admin::reports::cluster::Trial;
 
 /// The desired configuration.
 #[derive(Debug, Deserialize)]

@@ -9,7 +9,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::formats::Time;
 use super::problem::Problem;
 use crate::cib::{Cib, Command};
 use crate::clock;
@@ -21,6 +20,7 @@ use crate::xml::Element;
 use systole_admin::access::Access;
 use systole_admin::failure::Failure;
 use systole_admin::masking::masker_for;
+use systole_admin::show::time::Time;
 
 /// An API request with its context.
 pub(super) struct ApiRequest {

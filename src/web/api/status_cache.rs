@@ -9,15 +9,15 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
 
-use super::formats::Time;
 use super::request::SnapshotAccess;
-use super::status;
 use crate::cib::Cib;
 use crate::metrics::Metrics;
 use crate::rpc::{AdminRequest, Caller, authorise};
 use crate::subscribers::SubscriberHub;
 use systole_admin::access;
 use systole_admin::ops::config_history::fetch_entries;
+use systole_admin::reports::status;
+use systole_admin::show::time::Time;
 use systole_protocol::raft::HistoryEntry;
 
 /// Debounce delay, since changes come in bursts.
@@ -104,7 +104,7 @@ impl StatusCache {
         );
         let computed = tokio::task::spawn_blocking(move || {
             let mut access = SnapshotAccess::new(snapshot, access::connect_to_socket(socket));
-            let status = status::snapshot_status(&mut access).ok()?;
+            let status = status::build(&mut access).ok()?;
             let Ok(Value::Object(mut json)) = serde_json::to_value(status) else {
                 return None;
             };

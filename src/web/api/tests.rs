@@ -10,43 +10,10 @@ use super::request::View;
 use super::routes::{Method, ROUTES, RequestClass, Route};
 use super::{checks, completions, history, index, plans, status};
 use systole_admin::change::Plan;
+use systole_admin::reports::{cluster::Cluster, status::StatusReport};
 
 /// Path of the checked-in OpenAPI document.
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/api/openapi.json");
-
-/// Released schema names, each with the name that replaces it.
-const RENAMED_SCHEMAS: [(&str, &str); 30] = [
-    ("Becomes", "ApplyMode"),
-    ("Candidate", "CompletionCandidate"),
-    ("Changed", "ConfigurationChange"),
-    ("Concerned", "ChangedObject"),
-    ("Deed", "ActionParameters"),
-    ("Difference", "ConfigurationDiff"),
-    ("Done", "ChangeResult"),
-    ("Dropped", "DroppedAdvertisements"),
-    ("Edited", "CompletionRequest"),
-    ("Failed", "FailedOperation"),
-    ("Fate", "ResourceOutcome"),
-    ("GuardRail", "PlanWarning"),
-    ("Interrupted", "ServiceInterruption"),
-    ("Is", "ResourceContent"),
-    ("Left", "RemainingCapacity"),
-    ("Level", "ProofLevel"),
-    ("Loss", "DrillRequest"),
-    ("Mark", "PlanIdentifier"),
-    ("Missing", "MissingNode"),
-    ("More", "DaemonDetails"),
-    ("OnTrial", "TrialStatus"),
-    ("Place", "MoveRequest"),
-    ("Planned", "PlanPreview"),
-    ("Proof", "LossProof"),
-    ("Trouble", "ClusterProblem"),
-    ("Under", "CommitParameters"),
-    ("Wanted", "DesiredConfiguration"),
-    ("Where", "TextPosition"),
-    ("Word", "EndTrialRequest"),
-    ("Written", "ConfigurationSyntax"),
-];
 
 fn add<T: ToSchema>(all: &mut Map<String, Value>) {
     let mut found = vec![(T::name().into_owned(), <T as PartialSchema>::schema())];
@@ -67,8 +34,8 @@ fn schemas() -> Map<String, Value> {
     add::<View>(&mut all);
     add::<ProblemDetails>(&mut all);
     add::<Plan>(&mut all);
-    add::<status::Status>(&mut all);
-    add::<status::Cluster>(&mut all);
+    add::<StatusReport>(&mut all);
+    add::<Cluster>(&mut all);
     add::<status::Nodes>(&mut all);
     add::<status::Resources>(&mut all);
     add::<status::Explanations>(&mut all);
@@ -91,7 +58,6 @@ fn schemas() -> Map<String, Value> {
     add::<checks::Drills>(&mut all);
     add::<checks::Findings>(&mut all);
     add::<checks::Moves>(&mut all);
-    apply_standard_names(&mut all);
     flatten_resource(&mut all);
     all
 }
@@ -111,36 +77,6 @@ fn flatten_resource(schemas: &mut Map<String, Value>) {
     }
     flat["description"] = resource["description"].take();
     *resource = flat;
-}
-
-/// Moves each renamed schema to its new name. The released name stays as a deprecated alias, so
-/// that generated clients keep working. The renaming happens in this function because types in
-/// other crates still declare their released names.
-fn apply_standard_names(schemas: &mut Map<String, Value>) {
-    schemas.values_mut().for_each(rename_references);
-    for (released, standard) in RENAMED_SCHEMAS {
-        let mut alias = reference(standard);
-        alias["deprecated"] = true.into();
-        alias["description"] = format!("Deprecated: use {standard}.").into();
-        if let Some(schema) = schemas.insert(released.to_owned(), alias) {
-            let duplicate = schemas.insert(standard.to_owned(), schema);
-            assert!(duplicate.is_none(), "two schemas are named {standard}");
-        }
-    }
-}
-
-/// Points every reference to a released schema name at the new name.
-fn rename_references(value: &mut Value) {
-    let mut renamed = RENAMED_SCHEMAS.into_iter();
-    let found = renamed.find(|(released, _)| value["$ref"] == reference(released)["$ref"]);
-    if let Some((_, standard)) = found {
-        value["$ref"] = reference(standard)["$ref"].take();
-    }
-    match value {
-        Value::Object(object) => object.values_mut().for_each(rename_references),
-        Value::Array(array) => array.iter_mut().for_each(rename_references),
-        _ => {}
-    }
 }
 
 fn reference(name: &str) -> Value {
@@ -310,13 +246,6 @@ fn every_schema_reference_resolves() {
             _ => {}
         }
     }
-}
-
-#[test]
-fn no_reference_uses_a_deprecated_schema_name() {
-    let mut document = openapi_document();
-    rename_references(&mut document);
-    assert_eq!(document, openapi_document());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::{
     access::{Access, send_request},
     executor::FailureOutput,
     policy::RscIdx,
-    show::json_fields::{TimeFields, TimeFormat},
+    show::time::Time,
     terms::DateTime,
 };
 
@@ -73,11 +73,11 @@ pub fn as_text(outputs: &[FailureOutput]) -> String {
 }
 
 /// Returns the output of one run in structured form.
-pub(super) fn agent_failure(output: &FailureOutput, format: TimeFormat) -> AgentFailure {
+pub(super) fn agent_failure(output: &FailureOutput) -> AgentFailure {
     AgentFailure {
         operation: output.op.clone(),
         node: output.node.clone(),
-        time: TimeFields::new(output.at_s, format),
+        time: Time::from_seconds(output.at_s),
         result: output.how.clone(),
         printed: output.lines.clone(),
     }
@@ -102,9 +102,6 @@ mod tests {
             (2 more lines are in the log of h2)\n  | line 3\n";
         assert!(text.starts_with(prefix), "{text}");
         assert!(text.ends_with("  | line 12\n"), "{text}");
-        assert_eq!(
-            agent_failure(&output, TimeFormat::Cli).printed[11],
-            "line 12"
-        );
+        assert_eq!(agent_failure(&output).printed[11], "line 12");
     }
 }

@@ -21,7 +21,6 @@ use crate::{
         NodeIdx, Outcome, RscIdx,
         causes::{ActionCause, CauseEffect, ScoreLine},
     },
-    show::json_fields::TimeFormat,
     terms::Score,
 };
 
@@ -113,14 +112,13 @@ pub fn explain_primitives(
     top: RscIdx,
     only: Option<NodeIdx>,
     agent_output: &[FailureOutput],
-    format: TimeFormat,
 ) -> Vec<ResourceExplanation> {
     let facts = &context.outcome.facts;
     let mut runner = DryRunner::new(context);
     let explain = |rsc: RscIdx| {
         let id = facts.rscs[rsc].id.as_str();
         let own = agent_output.iter().filter(|output| output.rsc == id);
-        let failures = own.map(|output| agent_failure(output, format)).collect();
+        let failures = own.map(agent_failure).collect();
         explain_primitive(context, &mut runner, rsc, only, failures)
     };
     facts.leaves(top).into_iter().map(explain).collect()

@@ -15,7 +15,7 @@ use crate::{
         Outcome,
         causes::{ActionCause, CauseEffect},
     },
-    show::json_fields::{TimeFields, TimeFormat},
+    show::time::Time,
     terms::DateTime,
 };
 
@@ -24,11 +24,7 @@ const MAX_REASONS: usize = 4;
 
 /// Explains the transition computed from a CIB, as text and in structured form. `name` identifies
 /// a saved scheduler input.
-pub fn explain(
-    context: &ExplainContext,
-    name: Option<&str>,
-    format: TimeFormat,
-) -> (String, TransitionExplanation) {
+pub fn explain(context: &ExplainContext, name: Option<&str>) -> (String, TransitionExplanation) {
     let outcome = &context.outcome;
     let steps = topological_order(&outcome.graph);
     let blocked: Vec<&ActionCause> = outcome
@@ -69,7 +65,7 @@ pub fn explain(
     });
     let explanation = TransitionExplanation {
         input: name.map(str::to_owned),
-        time: TimeFields::new(context.input.now_s, format),
+        time: Time::from_seconds(context.input.now_s),
         quorum: outcome.facts.quorate,
         summary: summary(outcome),
         sentences: super::summarize_changes(outcome, usize::MAX),

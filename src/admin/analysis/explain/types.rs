@@ -1,9 +1,9 @@
-//! Explanations in structured form. The serialized field names are the released keys of
+//! Explanations in structured form. The serialized field names are the keys of
 //! `crm explain --json`.
 
 use serde::Serialize;
 
-use crate::show::json_fields::TimeFields;
+use crate::show::time::Time;
 
 /// Explanation of one primitive's placement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -106,8 +106,7 @@ pub struct AgentFailure {
     /// The node on which the agent ran.
     pub node: String,
     /// Time of the failure.
-    #[serde(flatten)]
-    pub time: TimeFields,
+    pub time: Time,
     /// Description of the result.
     pub result: String,
     /// The lines that the agent printed.
@@ -190,8 +189,7 @@ pub struct TransitionExplanation {
     /// Name of the saved scheduler input; `None` for the current state.
     pub input: Option<String>,
     /// The time at which the CIB was evaluated.
-    #[serde(flatten)]
-    pub time: TimeFields,
+    pub time: Time,
     /// Whether the cluster had quorum.
     pub quorum: bool,
     /// The transition summary.
