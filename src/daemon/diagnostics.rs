@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use systole_admin::analysis::doctor::{inspection, latency, settings::SETTINGS_KEY};
+use systole_admin::analysis::doctor::inspection;
 
 use super::service::Service;
 use crate::clock::{Mono, wall_ms};
@@ -167,20 +167,17 @@ pub(super) async fn local_report(
             .iter()
             .collect::<BTreeSet<_>>()
             .into_iter()
-            .map(|agent| {
-                let value = match agent.as_str() {
-                    inspection::REPORT_KEY => Some(runtime.block_on(inspection::report(
-                        &state.cib,
-                        &node,
-                        &agent_env.path(),
-                    ))),
-                    latency::DISK_SYNC_KEY => Some(disk_sync_ms.to_string()),
-                    SETTINGS_KEY => settings::inspect(&settings::node_paths(&agent_env.own_agents)),
-                    _ => agent_digest(&agent_env, agent),
-                };
-                (agent.clone(), value)
-            })
+            .map(|agent| (agent.clone(), agent_digest(&agent_env, agent)))
             .collect(),
+        prerequisites: match request.prerequisites {
+            true => runtime.block_on(inspection::report(&state.cib, &node, &agent_env.path())),
+            false => Vec::new(),
+        },
+        settings_problem: match request.settings {
+            true => settings::inspect(&settings::node_paths(&agent_env.own_agents)),
+            false => None,
+        },
+        disk_sync_ms,
         unresolved: request
             .names
             .into_iter()

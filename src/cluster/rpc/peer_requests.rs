@@ -297,6 +297,7 @@ mod tests {
                 agents: vec!["ocf:heartbeat:Dummy".into()],
                 names: vec!["h1".into()],
                 cib: true,
+                ..HealthReportRequest::default()
             }),
             PeerCall::Said(vec!["db".into()]),
             PeerCall::Part(NodeReportPartRequest::Read {

@@ -29,6 +29,12 @@ pub struct HealthReportRequest {
     /// Whether to compute the CIB digest, which is slow for a large CIB.
     #[serde(default)]
     pub cib: bool,
+    /// Whether to check the node's settings files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub settings: bool,
+    /// Whether to check the prerequisites of resources, which may run programs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub prerequisites: bool,
 }
 
 /// One node's health report.
@@ -62,6 +68,12 @@ pub struct NodeHealthReport {
     pub guard: bool,
     /// Duration of the current disk write, in milliseconds.
     pub disk_busy_ms: u64,
+    /// Duration of recent disk writes, in milliseconds.
+    pub disk_sync_ms: u64,
+    /// The first mistake in the node's settings files.
+    pub settings_problem: Option<String>,
+    /// Unmet prerequisites, each with the id of its resource. It is empty for a problem of the host.
+    pub prerequisites: Vec<(String, PrerequisiteProblem)>,
     /// Free space for the log in MiB; `None` if not reported.
     pub disk_free_mib: Option<u64>,
     /// Actions that the node, as DC, keeps repeating without effect.
@@ -74,4 +86,34 @@ pub struct NodeHealthReport {
     /// Suggested `node.toml` settings, if Debian's `sbd` configuration lists disks but this node's
     /// settings do not.
     pub sbd_defaults: Option<String>,
+}
+
+/// An unmet prerequisite of a resource on one node.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "problem", rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "each variant explains its fields")]
+pub enum PrerequisiteProblem {
+    /// A program that the agent runs is not installed.
+    ProgramMissing { program: String },
+    /// A program is not installed, but constraints may keep the resource off the node.
+    ProgramPossiblyNeeded { program: String },
+    /// `drbdadm` rejects the configuration, or the configuration lacks the resource.
+    DrbdConfiguration { cause: String },
+    /// DRBD has neither a fencing policy nor quorum.
+    DrbdUnfenced,
+    /// DRBD has a fencing policy, but no `fence-peer` handler.
+    HandlerUnset,
+    /// The `fence-peer` handler is not an executable file.
+    HandlerMissing { handler: String },
+    /// The handler does not find Systole's version of these tools.
+    HandlerToolsMissing { tools: Vec<String> },
+    /// No handler removes the constraint that the `fence-peer` handler creates.
+    UnfenceHandlerUnset,
+    /// The daemon cannot create cgroups for resources.
+    NoCgroup,
+    /// The daemon may not use real-time scheduling.
+    NoRealtimePriority,
+    /// A problem that only a later release knows.
+    #[serde(other)]
+    Unknown,
 }

@@ -30,7 +30,7 @@ pub use calls::{AdminCall, CallDecodeError, Question};
 pub use cluster_request::{CLUSTER_CALL, ClusterRequest};
 pub use health_report::{
     DISK_FULL_MIB, DISK_HANGS_MS, HEALTH_REPORT_CALL, HealthReportRequest, NodeHealthReport,
-    READINESS_CALL,
+    PrerequisiteProblem, READINESS_CALL,
 };
 pub use impersonation::{ImpersonatedRequest, UserCredential, asserted_local_user};
 pub use listener::ListenerHandle;

@@ -11,15 +11,17 @@ use std::time::Duration;
 
 use systole_host::process::{self, ControlGroup, ProcessExit, ProcessSpec};
 
-pub use super::prerequisites::REPORT_KEY;
-use super::prerequisites::{Problem, Problems};
 use crate::{
     cib::Cib,
     ops::facts::facts_of,
     policy::{RscIdx, facts::Facts},
+    rpc::PrerequisiteProblem as Problem,
     terms::Score,
     xml::{self, Element, Limits},
 };
+
+/// Problems, each with the id of its resource.
+type Problems = Vec<(String, Problem)>;
 
 /// The `PATH` with which the kernel runs DRBD's handlers.
 const HANDLER_PATH: &str = "/sbin:/usr/sbin:/bin:/usr/bin";
@@ -28,12 +30,12 @@ const HANDLER_TOOLS: [&str; 5] = ["cibadmin", "crm_diff", "crm_mon", "crm_node",
 /// Timeout of `drbdadm`. It is shorter than the time for which a health report is awaited.
 const DRBDADM_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the unmet prerequisites on `node`, encoded for its health report. `agent_path` is the
+/// Returns the unmet prerequisites on `node`, for its health report. `agent_path` is the
 /// `PATH` of agents. Blocks on the file system.
-pub async fn report(cib: &Cib, node: &str, agent_path: &str) -> String {
+pub async fn report(cib: &Cib, node: &str, agent_path: &str) -> Problems {
     let mut problems = inspect(cib, node, agent_path).await;
     problems.extend(inspect_host(cib, node).map(|problem| (String::new(), problem)));
-    serde_json::to_string(&problems).expect("problems contain only strings")
+    problems
 }
 
 /// Checks what the kernel grants this process. It matters only if there is a node to fail over to.

@@ -3,10 +3,6 @@
 use super::{Finding, Severity};
 use crate::{rpc::NodeHealthReport, terms::span};
 
-/// The entry in the agent list of a health report request that asks a node how many milliseconds
-/// its recent disk writes took. A node of an earlier release returns nothing for it.
-pub const DISK_SYNC_KEY: &str = "disk-sync-ms";
-
 /// From this duration of a write or round trip on, a failover takes seconds longer.
 const SLOW_MS: u64 = 300;
 
@@ -16,7 +12,7 @@ pub(super) fn findings(node: &NodeHealthReport) -> impl Iterator<Item = Finding>
 }
 
 fn check_disk(node: &NodeHealthReport) -> Option<Finding> {
-    let ms: u64 = node.agents.get(DISK_SYNC_KEY)?.as_ref()?.parse().ok()?;
+    let ms = node.disk_sync_ms;
     (ms >= SLOW_MS).then(|| Finding {
         severity: Severity::Warning,
         kind: "slow-disk",
@@ -60,7 +56,7 @@ mod tests {
     #[test]
     fn only_slow_disks_and_slow_paths_in_use_are_reported() {
         let report = |ms: u64, used| NodeHealthReport {
-            agents: [(DISK_SYNC_KEY.into(), Some(ms.to_string()))].into(),
+            disk_sync_ms: ms,
             paths: vec![PathStatus {
                 node: NodeId(2),
                 local: None,

@@ -8,7 +8,7 @@ mod config;
 #[doc(hidden)]
 pub mod inspection;
 #[doc(hidden)]
-pub mod latency;
+mod latency;
 mod load_balancer;
 mod nodes;
 pub(crate) mod packages;
@@ -17,7 +17,7 @@ mod prerequisites;
 mod present_faults;
 mod readiness;
 mod sbd;
-pub mod settings;
+mod settings;
 mod stop_budgets;
 mod watchdog;
 
@@ -108,7 +108,7 @@ pub fn host_findings(node: &NodeHealthReport, now_s: i64) -> Vec<Finding> {
 /// Returns the request for the report that [`host_findings`] needs.
 pub fn host_report_request() -> HealthReportRequest {
     HealthReportRequest {
-        agents: vec![latency::DISK_SYNC_KEY.into(), settings::SETTINGS_KEY.into()],
+        settings: true,
         ..HealthReportRequest::default()
     }
 }
@@ -119,12 +119,10 @@ pub fn health_report_request(facts: &Facts, cluster: &ClusterStatus) -> HealthRe
     let mut agents: Vec<String> = agents.filter_map(agent_file_name).collect();
     agents.sort();
     agents.dedup();
-    if !agents.is_empty() {
-        agents.push(prerequisites::REPORT_KEY.to_owned());
-    }
-    agents.extend(host_report_request().agents);
     let names = cluster.members.iter().map(|it| it.name.to_string());
     HealthReportRequest {
+        prerequisites: !agents.is_empty(),
+        settings: true,
         agents,
         names: names.collect(),
         cib: true,

@@ -3,10 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::latency::DISK_SYNC_KEY;
 use super::packages::{Package, install_advice};
-use super::prerequisites::REPORT_KEY;
-use super::settings::SETTINGS_KEY;
 use super::{DoctorInput, Finding, Severity};
 use crate::{
     analysis::degraded::{DegradedNode, degraded_nodes},
@@ -330,8 +327,7 @@ fn needs_agent(input: &DoctorInput<'_>, node: &str, agent: &str) -> bool {
 fn check_agents(input: &DoctorInput<'_>, reports: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut by_agent: BTreeMap<&str, BTreeMap<Option<&str>, Vec<&str>>> = BTreeMap::new();
     for node in reports {
-        let is_agent = |name: &str| ![REPORT_KEY, DISK_SYNC_KEY, SETTINGS_KEY].contains(&name);
-        for (agent, digest) in node.agents.iter().filter(|(name, _)| is_agent(name)) {
+        for (agent, digest) in &node.agents {
             if digest.is_none() && !needs_agent(input, &node.name, agent) {
                 continue;
             }

@@ -3,67 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use super::packages::{Package, install_advice};
 use super::{DoctorInput, Finding, Severity};
-use crate::rpc::NodeHealthReport;
-
-/// The entry in the agent list of a health report request that asks a node for its problems. The
-/// node returns them as JSON in place of a digest. A node of an earlier release takes the entry for
-/// an agent that is not installed and returns nothing, so it is not checked.
-pub const REPORT_KEY: &str = "prerequisites";
-
-/// An unmet prerequisite of a resource on one node.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(tag = "problem", rename_all = "kebab-case")]
-pub(super) enum Problem {
-    /// A program that the agent runs is not installed.
-    ProgramMissing { program: String },
-    /// A program is not installed, but constraints may keep the resource off the node.
-    ProgramPossiblyNeeded { program: String },
-    /// `drbdadm` rejects the configuration, or the configuration lacks the resource.
-    DrbdConfiguration { cause: String },
-    /// DRBD has neither a fencing policy nor quorum.
-    DrbdUnfenced,
-    /// DRBD has a fencing policy, but no `fence-peer` handler.
-    HandlerUnset,
-    /// The `fence-peer` handler is not an executable file.
-    HandlerMissing { handler: String },
-    /// The handler does not find Systole's version of these tools.
-    HandlerToolsMissing { tools: Vec<String> },
-    /// No handler removes the constraint that the `fence-peer` handler creates.
-    UnfenceHandlerUnset,
-    /// The daemon cannot create cgroups for resources.
-    NoCgroup,
-    /// The daemon may not use real-time scheduling.
-    NoRealtimePriority,
-    /// A problem that only a later release knows.
-    #[serde(other)]
-    Unknown,
-}
-
-/// The problems of one node, each with the ID of its resource. It is empty for a problem of the
-/// host.
-pub(super) type Problems = Vec<(String, Problem)>;
+use crate::rpc::PrerequisiteProblem as Problem;
 
 /// Returns all findings of this module. Nodes with the same problem share one finding.
 pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
     let mut nodes: BTreeMap<(String, Problem), Vec<&str>> = BTreeMap::new();
     for node in input.nodes {
-        for problem in reported_problems(node) {
+        for problem in node.prerequisites.iter().cloned() {
             nodes.entry(problem).or_default().push(&node.name);
         }
     }
     let all = nodes.into_iter();
     all.filter_map(|((resource, problem), nodes)| finding(resource, problem, &nodes.join(", ")))
         .collect()
-}
-
-fn reported_problems(node: &NodeHealthReport) -> Problems {
-    let json = node.agents.get(REPORT_KEY).and_then(Option::as_deref);
-    json.and_then(|json| serde_json::from_str(json).ok())
-        .unwrap_or_default()
 }
 
 fn finding(resource: String, problem: Problem, nodes: &str) -> Option<Finding> {

@@ -3,12 +3,8 @@
 use super::{Finding, Severity};
 use crate::rpc::NodeHealthReport;
 
-/// The entry in the agent list of a health report request that asks a node to check its settings.
-/// The node returns the first mistake in place of a digest. An earlier release returns nothing.
-pub const SETTINGS_KEY: &str = "settings";
-
 pub(super) fn finding(node: &NodeHealthReport) -> Option<Finding> {
-    let (name, problem) = (&node.name, node.agents.get(SETTINGS_KEY)?.as_ref()?);
+    let (name, problem) = (&node.name, node.settings_problem.as_ref()?);
     Some(Finding {
         severity: Severity::Warning,
         kind: "settings",
