@@ -260,11 +260,13 @@ fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>,
     paths.into_iter().map(read).collect()
 }
 
+/// Finds a program by its path, even if it is not executable, or by its name in `PATH`.
 fn find_program(program: &str) -> Option<PathBuf> {
+    if program.starts_with('/') {
+        return Some(PathBuf::from(program)).filter(|path| path.is_file());
+    }
     let path = std::env::var("PATH").unwrap_or_default() + ":/usr/local/sbin:/usr/sbin:/sbin";
-    // If `program` is an absolute path, `join` ignores `dir`.
-    let mut candidates = path.split(':').map(|dir| Path::new(dir).join(program));
-    candidates.find(|path| path.is_file())
+    which::which_in(program, Some(path), "/").ok()
 }
 
 /// Returns the permissions along the path of a program, both as written and with symlinks resolved.

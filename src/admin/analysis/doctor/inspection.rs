@@ -212,14 +212,7 @@ fn may_be_banned(cib: &Cib, facts: &Facts, rsc: RscIdx, node: &str) -> bool {
 
 /// Returns the executable file that a shell with this `PATH` would run for `program`.
 pub fn find_program(program: &str, search_path: &str) -> Option<PathBuf> {
-    // Joining an absolute path replaces the directory.
-    let mut candidates = search_path
-        .split(':')
-        .map(|dir| Path::new(dir).join(program));
-    candidates.find(|path| {
-        let metadata = path.metadata();
-        metadata.is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0)
-    })
+    which::which_in(program, Some(search_path), "/").ok()
 }
 
 /// Whether a file is this program, or the `systole` that has replaced it in an upgrade.

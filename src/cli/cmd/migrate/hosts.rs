@@ -72,7 +72,8 @@ done"#
 
 /// Quotes a word for the shell.
 pub(super) fn quote(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only NUL can be refused").into_owned()
 }
 
 /// Access to all nodes.

@@ -138,9 +138,8 @@ fn systemctl(verb: &str) -> Result<(), Failure> {
         Failure::new(CrmExit::ERROR, message).with_hint("run it as root, then repeat this command")
     };
     let path = std::env::var("PATH").unwrap_or_default() + ":/usr/bin:/bin";
-    let mut programs = path.split(':').map(|dir| Path::new(dir).join("systemctl"));
-    let program = programs.find(|program| program.is_absolute() && program.is_file());
-    let program = program.ok_or_else(|| failure("systemctl was not found"))?;
+    let program = which::which_in("systemctl", Some(&path), "/")
+        .map_err(|_| failure("systemctl was not found"))?;
     // systemctl passes `PATH` to the helper that updates SysV init scripts.
     let spec = ProcessSpec::new(program).env("PATH", &path);
     let spec = spec

@@ -3,7 +3,7 @@
 //! tool.
 
 use std::io::Read;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Component, Path};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -209,14 +209,14 @@ async fn fetch_via_ssh(
     let rsh = options.rsh.as_deref().unwrap_or(DEFAULT_SSH_COMMAND);
     let mut words = rsh.split_whitespace();
     let name = words.next().unwrap_or("ssh");
-    let program = find_in_path(name).ok_or_else(|| format!("{name} is not installed"))?;
+    let program = which::which(name).map_err(|_| format!("{name} is not installed"))?;
     let user = options.user.as_deref().unwrap_or("root");
-    let mut remote_command = vec!["systole crm_report --stdout".to_owned()];
-    remote_command.extend(part_spec.to_args().iter().map(|word| shell_quote(word)));
+    let args = shlex::try_join(part_spec.to_args().iter().map(String::as_str));
+    let args = args.map_err(|error| error.to_string())?;
     let mut spec = words
         .fold(ProcessSpec::new(program), ProcessSpec::arg)
         .arg(format!("{user}@{}", other.host))
-        .arg(remote_command.join(" "))
+        .arg(format!("systole crm_report --stdout {args}"))
         .timeout(COLLECT_TIMEOUT);
     spec.called = Some(name.into());
     spec.output_limit = usize::try_from(MAX_ARCHIVE_BYTES).unwrap_or(usize::MAX);
@@ -239,20 +239,6 @@ async fn fetch_via_ssh(
         ProcessExit::CannotExec(_, why) => Err(failed(&why)),
         other => Err(failed(&format!("{other:?}"))),
     }
-}
-
-fn find_in_path(name: &str) -> Option<PathBuf> {
-    if name.contains('/') {
-        return Some(PathBuf::from(name));
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut candidates = std::env::split_paths(&path).map(|dir| dir.join(name));
-    candidates.find(|candidate| candidate.is_file())
-}
-
-/// Quotes an argument for a shell.
-fn shell_quote(word: &str) -> String {
-    format!("'{}'", word.replace('\'', "'\\''"))
 }
 
 /// Extracts another node's archive under `node`, regardless of the node name used in the archive.
@@ -304,10 +290,5 @@ mod tests {
         for unsafe_path in ["r/n2/../../x", "/etc/passwd", "x", "r/../x"] {
             assert_eq!(of(unsafe_path), None, "{unsafe_path}");
         }
-    }
-
-    #[test]
-    fn quotes_shell_arguments() {
-        assert_eq!(shell_quote("-l a'b $(c)"), "'-l a'\\''b $(c)'");
     }
 }
