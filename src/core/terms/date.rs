@@ -4,6 +4,8 @@
 
 use std::fmt;
 
+use jiff::{SignedDuration, civil::Date};
+
 use super::text;
 
 /// An instant with one-second resolution and its UTC offset. Ordered by the instant only.
@@ -91,21 +93,20 @@ impl DateTime {
         let local = self.epoch_s.saturating_add(i64::from(self.offset_s));
         let days = local.div_euclid(86_400);
         let second_of_day = local.rem_euclid(86_400);
-        let (year, month, day) = civil_from_days(days);
-        let weekday = weekday_of(days);
-        let (weekyear, week) = iso_week(days);
+        let (date, years) = split_era(days);
+        let week = date.iso_week_date();
         let to_u32 = |v: i64| u32::try_from(v).unwrap_or(0);
         Fields {
-            year,
-            month,
-            day,
+            year: years + i64::from(date.year()),
+            month: to_u32(date.month().into()),
+            day: to_u32(date.day().into()),
             hour: to_u32(second_of_day / 3600),
             minute: to_u32(second_of_day / 60 % 60),
             second: to_u32(second_of_day % 60),
-            yearday: to_u32(days - days_from_civil(year, 1, 1) + 1),
-            weekday,
-            weekyear,
-            week,
+            yearday: to_u32(date.day_of_year().into()),
+            weekday: to_u32(date.weekday().to_monday_one_offset().into()),
+            weekyear: years + i64::from(week.year()),
+            week: to_u32(week.week().into()),
         }
     }
 
@@ -117,7 +118,7 @@ impl DateTime {
         let mut days = local.div_euclid(86_400);
         let second_of_day = local.rem_euclid(86_400);
         if duration.years != 0 {
-            let (year, _, _) = civil_from_days(days);
+            let year = self.fields().year;
             let yearday = days - days_from_civil(year, 1, 1);
             let year = clamp_year(year.saturating_add(duration.years));
             let first = days_from_civil(year, 1, 1);
@@ -125,7 +126,9 @@ impl DateTime {
             days = (first + yearday).min(days_from_civil(year + 1, 1, 1) - 1);
         }
         if duration.months != 0 {
-            let (year, month, day) = civil_from_days(days);
+            let Fields {
+                year, month, day, ..
+            } = Self::from_epoch(days.saturating_mul(86_400)).fields();
             let months = year
                 .saturating_mul(12)
                 .saturating_add(i64::from(month) - 1 + clamp(duration.months));
@@ -439,71 +442,36 @@ fn parse_offset(zone: &str) -> Option<i32> {
     i32::try_from(sign * (hours * 3600 + minutes * 60)).ok()
 }
 
-// Calendar arithmetic on the proleptic Gregorian calendar: years are counted from March, so that the leap day is
-// the last of its year, and eras of 400 years repeat exactly.
+// `jiff` supports four-digit years, but adding a duration may give any year. The calendar repeats
+// exactly in each era of 400 years, weekdays included, so dates are reduced to the era from 1970.
+const ERA_YEARS: i64 = 400;
+const ERA_DAYS: i64 = 146_097;
+const EPOCH: Date = jiff::civil::date(1970, 1, 1);
 
-fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year.rem_euclid(400);
-    let month_from_march = i64::from((month + 9) % 12);
-    let day_of_year = (153 * month_from_march + 2) / 5 + i64::from(day) - 1;
-    era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
+/// Converts days since 1970-01-01 to a date, and the years that must be added to it.
+fn split_era(days: i64) -> (Date, i64) {
+    let date = EPOCH + SignedDuration::from_hours(24 * days.rem_euclid(ERA_DAYS));
+    (date, days.div_euclid(ERA_DAYS) * ERA_YEARS)
 }
 
-fn civil_from_days(days: i64) -> (i64, u32, u32) {
-    let days = days.saturating_add(719_468);
-    let era = days.div_euclid(146_097);
-    let day_of_era = days.rem_euclid(146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 {
-        month_from_march + 3
-    } else {
-        month_from_march - 9
-    };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    (
-        year,
-        u32::try_from(month).unwrap_or(1),
-        u32::try_from(day).unwrap_or(1),
-    )
+fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
+    let (era, year) = (
+        (year - 1970).div_euclid(ERA_YEARS),
+        (year - 1970).rem_euclid(ERA_YEARS),
+    );
+    let first = Date::new(1970 + year as i16, month as i8, 1).expect("a month from 1 to 12");
+    era * ERA_DAYS + first.duration_since(EPOCH).as_hours() / 24 + i64::from(day) - 1
 }
 
 fn days_in_month(year: i64, month: u32) -> u32 {
-    match month {
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// Returns the weekday of a day since 1970-01-01, with Monday = 1.
-fn weekday_of(days: i64) -> u32 {
-    u32::try_from((days + 3).rem_euclid(7) + 1).unwrap_or(1)
+    let (first, _) = split_era(days_from_civil(year, month, 1));
+    first.days_in_month().unsigned_abs().into()
 }
 
 /// Week 1 is the week that contains January 4.
 fn monday_of_week_one(year: i64) -> i64 {
     let fourth = days_from_civil(year, 1, 4);
-    fourth - i64::from(weekday_of(fourth)) + 1
-}
-
-fn iso_week(days: i64) -> (i64, u32) {
-    let (year, _, _) = civil_from_days(days);
-    let weekyear = if days >= monday_of_week_one(year + 1) {
-        year + 1
-    } else if days >= monday_of_week_one(year) {
-        year
-    } else {
-        year - 1
-    };
-    let week = (days - monday_of_week_one(weekyear)) / 7 + 1;
-    (weekyear, u32::try_from(week).unwrap_or(1))
+    fourth - i64::from(split_era(fourth).0.weekday().to_monday_zero_offset())
 }
 
 #[cfg(test)]
