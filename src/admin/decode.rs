@@ -5,10 +5,12 @@ use std::path::Path;
 
 use crate::{
     failure::Failure,
+    language,
     terms::{
         CrmExit,
-        encoding::{self, DecodeError, DecodedFile},
+        encoding::{self, DecodedFile, REPLACEMENT, UNDECODABLE},
     },
+    xml,
 };
 
 /// Limit for pipes and devices, whatever the caller allows: endless input must not use up the
@@ -66,24 +68,67 @@ pub fn check_size(name: &str, bytes: &[u8], limit: usize) -> Result<(), Failure>
     Err(Failure::new(CrmExit::DATA, message).with_hint("nothing was changed; check the input"))
 }
 
-/// Decodes a file, detecting its encoding.
-pub fn decode_file<'a>(name: &str, bytes: &'a [u8]) -> Result<DecodedFile<'a>, Failure> {
-    encoding::read(bytes).map_err(|why| {
-        let message = match &why {
-            DecodeError::Binary(line) => format!("{name}:{line}: the file contains binary data"),
-            why => format!("{name}: {why}"),
-        };
-        Failure::new(CrmExit::DATA, message).with_hint("nothing was changed; save it as UTF-8")
+fn rejection(message: String) -> Failure {
+    Failure::new(CrmExit::DATA, message).with_hint("nothing was changed; save it as UTF-8")
+}
+
+fn reject_at(name: &str, text: &str, offset: Option<usize>, why: &str) -> Result<(), Failure> {
+    offset.map_or(Ok(()), |at| {
+        Err(rejection(format!(
+            "{name}:{}: {why}",
+            encoding::line_at(text, at)
+        )))
     })
 }
 
-/// Like `decode_file`, and also returns a warning if the encoding was guessed.
-pub fn decode_with_warning(name: &str, bytes: &[u8]) -> Result<(String, Option<String>), Failure> {
-    let decoded = decode_file(name, bytes)?;
-    let guessed = decoded.guessed_from_line.map(|line| {
-        format!("{name}: line {line} is not UTF-8, and was read as Latin-1; save the file as UTF-8 to avoid misread characters")
-    });
-    Ok((convert_cr_line_ends(&decoded.text), guessed))
+/// Decodes a file whose syntax is not known yet. The caller must check a lossy result.
+pub fn decode_file<'a>(name: &str, bytes: &'a [u8]) -> Result<DecodedFile<'a>, Failure> {
+    let file = encoding::read(bytes).map_err(|why| rejection(format!("{name}: {why}")))?;
+    // UTF-16 without a byte order mark has a zero in its first character.
+    let zero = file.text.find('\0').filter(|at| file.is_lossy || *at < 2);
+    reject_at(name, &file.text, zero, "the file contains binary data")?;
+    Ok(file)
+}
+
+/// Decodes text that has no comments.
+pub fn decode_plain(name: &str, bytes: &[u8]) -> Result<String, Failure> {
+    let DecodedFile { text, is_lossy } = decode_file(name, bytes)?;
+    reject_at(
+        name,
+        &text,
+        text.find(REPLACEMENT).filter(|_| is_lossy),
+        UNDECODABLE,
+    )?;
+    Ok(text.into_owned())
+}
+
+/// Decodes crm syntax or XML. Only comments may have undecodable bytes.
+pub fn decode_configuration(name: &str, bytes: &[u8]) -> Result<String, Failure> {
+    let file = decode_file(name, bytes)?;
+    let text = convert_cr_line_ends(&file.text);
+    if file.is_lossy {
+        reject_at(name, &text, find_undecodable(&text), UNDECODABLE)?;
+    }
+    Ok(text)
+}
+
+/// Returns the offset of the first replaced byte outside the comments of crm syntax or XML.
+pub fn find_undecodable(text: &str) -> Option<usize> {
+    if text.trim_start().starts_with('<') {
+        return xml::read::find_undecodable(text);
+    }
+    // Text that cannot be split into statements is rejected when it is parsed.
+    let statements = language::statements(text).ok()?;
+    statements.iter().find_map(|it| {
+        let at = text[it.span.clone()].find(REPLACEMENT)?;
+        Some(it.span.start + at)
+    })
+}
+
+/// Reads a file of other software for a few values, which must not depend on its comments.
+pub fn read_lossy(path: impl AsRef<Path>) -> Option<String> {
+    let bytes = std::fs::read(path).ok()?;
+    Some(encoding::read(&bytes).ok()?.text.into_owned())
 }
 
 /// Converts CR-only line endings to LF. Otherwise the whole file would parse as one line, and a

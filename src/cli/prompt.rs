@@ -188,10 +188,7 @@ pub(crate) fn batch(shell: &mut Shell, file: &str) -> Result<(), Failure> {
         })?
     };
     decode::check_size("the script", &bytes, Limits::CIB.bytes)?;
-    let (source, warning) = decode::decode_with_warning(file, &bytes)?;
-    if let Some(warning) = warning {
-        shell.warn(&warning);
-    }
+    let source = decode::decode_configuration(file, &bytes)?;
     run_script(shell, &source, None)
 }
 
@@ -454,7 +451,7 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     if !std::io::stdin().is_terminal() {
         let bytes = decode::read_stdin(Limits::CIB.bytes)?;
         decode::check_size("standard input", &bytes, Limits::CIB.bytes)?;
-        let (source, _) = decode::decode_with_warning("standard input", &bytes)?;
+        let source = decode::decode_configuration("standard input", &bytes)?;
         return run_script(shell, &source, level);
     }
     shell.deferred = true;

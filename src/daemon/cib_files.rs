@@ -152,7 +152,7 @@ pub(super) fn load_restored<T: Send + 'static>(
 }
 
 fn load(own: &State, state: &State, file: &Path, socket: &Path) -> Result<(), Failure> {
-    let root = xml::parse(&fs::read_to_string(file)?, &Limits::CIB)
+    let root = xml::parse(fs::read(file)?, &Limits::CIB)
         .map_err(|e| Failure::new(CrmExit::DATA, e.to_string()))?;
     // If only the digest was deleted, the file is this node's own, and may be out of date.
     if [own, state]

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use systole_admin::analysis::doctor::inspection;
+use systole_admin::decode::read_lossy;
 
 use super::service::Service;
 use crate::clock::{Mono, wall_ms};
@@ -197,9 +198,8 @@ pub(super) async fn local_report(
             .and_then(|watchdog| watchdog.watched_disks().err()),
         sbd_defaults: match &watchdog {
             Some(watchdog) if !watchdog.disks.is_empty() => None,
-            watchdog => std::fs::read_to_string(sbd::DEFAULTS)
-                .or_else(|_| std::fs::read_to_string("/etc/sysconfig/sbd"))
-                .ok()
+            watchdog => read_lossy(sbd::DEFAULTS)
+                .or_else(|| read_lossy("/etc/sysconfig/sbd"))
                 .and_then(|text| sbd::as_node_toml(&text, watchdog.is_some())),
         },
         disk_free_mib: free_mib(&agent_env),

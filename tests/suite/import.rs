@@ -7,6 +7,7 @@
     reason = "a test program of its own: it starts what it tests, and says what it saw"
 )]
 
+mod encodings;
 mod tutorials;
 
 use std::path::Path;

@@ -55,7 +55,8 @@ fn edit_until_valid(
 ) -> Result<(), Failure> {
     loop {
         run_editor(file)?;
-        let new = std::fs::read_to_string(file)?;
+        let new =
+            crate::decode::decode_configuration(&file.to_string_lossy(), &std::fs::read(file)?)?;
         if new == text {
             return shell.print_line("nothing changed");
         }

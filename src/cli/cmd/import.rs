@@ -211,29 +211,13 @@ pub(super) fn read_source(
             Failure::new(failure.exit, format!("failed to read {name}: {failure}"))
         })?;
     decode::check_size(name, &bytes, Limits::STORED.bytes)?;
-    let blocks::IncludedFile {
-        file,
-        text,
-        guessed_from_line,
-    } = decode_text(name, &bytes)?;
+    let decoded = decode::decode_file(name, &bytes)?;
     Ok(Source {
-        file,
-        text,
-        guessed_from_line,
+        file: name.to_owned(),
+        text: decoded.text.into_owned(),
+        is_lossy: decoded.is_lossy,
         kind,
         node,
-    })
-}
-
-/// Decodes a file to text, whatever its encoding.
-fn decode_text(file: &str, bytes: &[u8]) -> Result<blocks::IncludedFile, Failure> {
-    let decoded = decode::decode_file(file, bytes)?;
-    Ok(blocks::IncludedFile {
-        file: file.to_owned(),
-        text: decoded.text.into_owned(),
-        guessed_from_line: decoded
-            .guessed_from_line
-            .map(|line| u32::try_from(line).unwrap_or(u32::MAX)),
     })
 }
 
@@ -255,7 +239,9 @@ fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>,
         std::fs::File::open(&path)
             .and_then(|file| file.take(MAX_INCLUDE_SIZE).read_to_end(&mut bytes))
             .map_err(|error| format!("{name}: {error}"))?;
-        decode_text(&name, &bytes).map_err(|failure| failure.message)
+        let decoded = decode::decode_file(&name, &bytes).map_err(|failure| failure.message)?;
+        let text = decoded.text.into_owned();
+        Ok(blocks::IncludedFile { file: name, text })
     };
     paths.into_iter().map(read).collect()
 }

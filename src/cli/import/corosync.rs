@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use super::note::{BlockSyntaxError, SourceLocation};
 use super::{Source, draft::ImportBuilder};
 use crate::cib::config::options::{self, Kind};
+use crate::terms::encoding::{REPLACEMENT, UNDECODABLE};
 
 /// Maximum section nesting depth.
 const MAX_NESTING_DEPTH: usize = 16;
@@ -111,6 +112,10 @@ fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             continue;
+        }
+        if line.contains(REPLACEMENT) {
+            let error = BlockSyntaxError::new(file, number, UNDECODABLE);
+            return Err(error.with_hint("save it as UTF-8"));
         }
         if let Some(name) = line.strip_suffix('{') {
             if stack.len() > MAX_NESTING_DEPTH {

@@ -160,13 +160,6 @@ impl ImportBuilder {
         self.note(at, what, ConversionResult::Mistake(why.into()));
     }
 
-    /// Notes that a file was read as Latin-1 because a line is not valid UTF-8.
-    pub(super) fn note_guessed_encoding(&mut self, at: &SourceLocation) {
-        let new =
-            "the file is not valid UTF-8 and was read as Latin-1: check its non-ASCII characters";
-        self.note_converted(at, "encoding", new);
-    }
-
     /// Records a node named in a configuration.
     pub(super) fn record_node(&mut self, element: &Element) {
         let attribute = |name| element.get(name).unwrap_or_default().to_owned();

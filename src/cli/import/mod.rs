@@ -24,8 +24,8 @@ pub(crate) use note::{BlockSyntaxError, Note};
 
 use crate::blocks::Include;
 use crate::language::Document;
+use crate::terms::encoding::{UNDECODABLE, line_at};
 use draft::ImportBuilder;
-use note::SourceLocation;
 
 /// An input file.
 #[derive(Debug, Clone)]
@@ -34,8 +34,8 @@ pub(crate) struct Source {
     pub(crate) file: String,
     /// The file content.
     pub(crate) text: String,
-    /// The first line that is not valid UTF-8, if the file was read as Latin-1 as a fallback.
-    pub(crate) guessed_from_line: Option<u32>,
+    /// Whether undecodable bytes were replaced.
+    pub(crate) is_lossy: bool,
     /// The file type; detected from the content if not given.
     pub(crate) kind: Option<ImportFormat>,
     /// The node that the file applies to, for per-node files.
@@ -100,8 +100,14 @@ pub(crate) fn import(
                     .with_hint("specify it with --kind cib, crm, corosync or keepalived"),
             );
         };
-        if let Some(line) = source.guessed_from_line {
-            builder.note_guessed_encoding(&SourceLocation::new(&source.file, line));
+        // The parsers of the other formats make this check themselves.
+        if source.is_lossy
+            && matches!(kind, ImportFormat::Cib | ImportFormat::Crm)
+            && let Some(at) = crate::decode::find_undecodable(&source.text)
+        {
+            let line = u32::try_from(line_at(&source.text, at)).unwrap_or(u32::MAX);
+            let error = BlockSyntaxError::new(&source.file, line, UNDECODABLE);
+            return Err(error.with_hint("save it as UTF-8"));
         }
         if kind != ImportFormat::Cib {
             quotes::straighten_quotes(&mut source, &mut builder);

@@ -8,7 +8,7 @@ pub(super) fn source(file: &str, text: &str) -> Source {
     Source {
         file: file.to_owned(),
         text: text.to_owned(),
-        guessed_from_line: None,
+        is_lossy: false,
         kind: None,
         node: None,
     }

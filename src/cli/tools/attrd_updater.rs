@@ -251,7 +251,7 @@ fn run_on_cluster(
 fn read_stdin_pairs() -> Result<Vec<(String, Option<String>)>, Failure> {
     let bytes = decode::read_stdin(Limits::CIB.bytes)?;
     decode::check_size("standard input", &bytes, Limits::CIB.bytes)?;
-    let text = decode::decode_file("standard input", &bytes)?.text;
+    let text = decode::decode_plain("standard input", &bytes)?;
     let lines = text.lines().filter(|line| !line.is_empty());
     let pair = |line: &str| match line.split_once('=') {
         Some((name, value)) => (name.to_owned(), Some(value.to_owned())),

@@ -75,7 +75,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 
 fn remove(tool: &mut Tool, node: &str) -> Result<(), Failure> {
     // pcs sets this before it removes the third node. The daemon then rewrites the file.
-    let corosync_conf = std::fs::read_to_string("/etc/corosync/corosync.conf").unwrap_or_default();
+    let corosync_conf =
+        crate::decode::read_lossy("/etc/corosync/corosync.conf").unwrap_or_default();
     let wants_two_node = corosync_conf.lines().any(|it| it.trim() == "two_node: 1");
     if let Err(failure) = tool.access.ask(AdminRequest::Remove { node: node.into() }) {
         // pcs runs this command on every node.

@@ -80,7 +80,7 @@ fn load_document(tool: &mut Tool, text: Option<String>) -> Result<Element, Failu
         Some(text) if text == "-" => {
             let bytes = decode::read_stdin(Limits::CIB.bytes)?;
             decode::check_size("standard input", &bytes, Limits::CIB.bytes)?;
-            std::io::read_to_string(bytes.as_slice())?
+            decode::decode_configuration("standard input", &bytes)?
         }
         Some(text) => text,
     };

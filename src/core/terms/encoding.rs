@@ -1,92 +1,51 @@
-//! Detects and decodes the encoding of input files. Windows editors add a byte order mark,
-//! PowerShell writes UTF-16, old CIBs declare Latin-1, and old comments may contain undeclared
-//! Latin-1 characters. All of these are accepted.
+//! Decodes input files. A byte order mark or an XML declaration names the encoding; otherwise it
+//! is UTF-8. Nothing is guessed.
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8};
+
+/// The character that replaces undecodable bytes.
+pub const REPLACEMENT: char = char::REPLACEMENT_CHARACTER;
+
+/// The message for undecodable bytes outside comments.
+pub const UNDECODABLE: &str =
+    "this line is not valid UTF-8, or not in the file's declared encoding";
 
 /// A decoded file. If its XML declaration named another encoding, it now names UTF-8.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecodedFile<'a> {
     /// The text, without a byte order mark.
     pub text: Cow<'a, str>,
-    /// The first line with invalid UTF-8, if the file declared no encoding and was read as Latin-1.
-    pub guessed_from_line: Option<usize>,
+    /// Whether bytes were replaced by [`REPLACEMENT`]. The caller knows the syntax, and must then
+    /// reject that character outside comments.
+    pub is_lossy: bool,
 }
 
-/// Error for input that cannot be decoded.
+/// An XML declaration names an unsupported encoding.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum DecodeError {
-    /// The input is binary.
-    #[error("line {0}: the file contains binary data, not text")]
-    Binary(usize),
-    /// The content does not match its byte order mark or declaration.
-    #[error("the file declares the encoding {0}, but its content is not valid in that encoding")]
-    Wrong(&'static str),
-    /// The XML declaration names an unsupported encoding.
-    #[error("the encoding {0} is not known; convert the file to UTF-8")]
-    Unknown(String),
-}
+#[error("the encoding {0} is not known; convert the file to UTF-8")]
+pub struct UnknownEncoding(pub String);
 
 /// Decodes a file's content.
-pub fn read(bytes: &[u8]) -> Result<DecodedFile<'_>, DecodeError> {
-    let without_guess = |text| DecodedFile {
-        text,
-        guessed_from_line: None,
-    };
-    if let Some((encoding, bom_length)) = Encoding::for_bom(bytes) {
-        return decode_with(encoding, &bytes[bom_length..]).map(without_guess);
+pub fn read(bytes: &[u8]) -> Result<DecodedFile<'_>, UnknownEncoding> {
+    let label = declared_encoding(bytes).unwrap_or(UTF_8.name());
+    let declared = Encoding::for_label(label.as_bytes());
+    let declared = declared.ok_or_else(|| UnknownEncoding(label.to_owned()))?;
+    // A declaration that is readable byte by byte is not in UTF-16, whatever it says.
+    let (mut text, _, is_lossy) = declared.output_encoding().decode(bytes);
+    // Rewrite the declaration so that a later reader does not convert the text again.
+    if let Some(label) = declared_encoding(text.as_bytes())
+        && Encoding::for_label(label.as_bytes()) != Some(UTF_8)
+    {
+        text = text.replacen(label, UTF_8.name(), 1).into();
     }
-    // Detect UTF-16 without a byte order mark: all supported files start with ASCII characters.
-    match bytes {
-        [0, a, 0, b, ..] if *a > 0 && *b > 0 => {
-            return decode_with(UTF_16BE, bytes).map(without_guess);
-        }
-        [a, 0, b, 0, ..] if *a > 0 && *b > 0 => {
-            return decode_with(UTF_16LE, bytes).map(without_guess);
-        }
-        _ => {}
-    }
-    if let Some(label) = declared_encoding(bytes) {
-        let encoding = Encoding::for_label(label.as_bytes())
-            .ok_or_else(|| DecodeError::Unknown(label.to_owned()))?;
-        // If the declaration was readable byte by byte, the file is not UTF-16.
-        if ![UTF_8, UTF_16LE, UTF_16BE].contains(&encoding) {
-            return decode_with(encoding, bytes).map(without_guess);
-        }
-    }
-    let Err(error) = std::str::from_utf8(bytes) else {
-        return decode_with(UTF_8, bytes).map(without_guess);
-    };
-    let line = 1 + memchr::memchr_iter(b'\n', &bytes[..error.valid_up_to()]).count();
-    if memchr::memchr(0, bytes).is_some() {
-        return Err(DecodeError::Binary(line));
-    }
-    Ok(DecodedFile {
-        text: decode_with(WINDOWS_1252, bytes)?,
-        guessed_from_line: Some(line),
-    })
+    Ok(DecodedFile { text, is_lossy })
 }
 
-fn decode_with<'a>(
-    encoding: &'static Encoding,
-    bytes: &'a [u8],
-) -> Result<Cow<'a, str>, DecodeError> {
-    let text = encoding
-        .decode_without_bom_handling_and_without_replacement(bytes)
-        .ok_or(DecodeError::Wrong(encoding.name()))?;
-    // Rewrite the declaration so that a later reader does not convert the text again.
-    let other = declared_encoding(text.as_bytes())
-        .filter(|label| Encoding::for_label(label.as_bytes()) != Some(UTF_8));
-    let Some(range) =
-        other.and_then(|label| Some(text.find(label)?..text.find(label)? + label.len()))
-    else {
-        return Ok(text);
-    };
-    let mut text = text.into_owned();
-    text.replace_range(range, "UTF-8");
-    Ok(Cow::Owned(text))
+/// Returns the number of the line, counted from 1, that contains a byte offset.
+pub fn line_at(text: &str, offset: usize) -> usize {
+    1 + memchr::memchr_iter(b'\n', &text.as_bytes()[..offset]).count()
 }
 
 /// The encoding that an XML declaration names.
@@ -109,24 +68,25 @@ mod tests {
     }
 
     #[test]
-    fn all_encodings_decode_to_the_same_text() {
+    fn a_byte_order_mark_names_the_encoding() {
         let text = "# für lb1\nprimitive vip";
-        let latin: Vec<u8> = text.chars().map(|c| c as u8).collect();
         let marked = format!("\u{feff}{text}");
-        let encodings = [
+        for bytes in [
             text.as_bytes().to_vec(),
             marked.clone().into_bytes(),
             utf_16(&marked, u16::to_le_bytes),
             utf_16(&marked, u16::to_be_bytes),
-            utf_16(text, u16::to_le_bytes),
-            utf_16(text, u16::to_be_bytes),
-            latin,
-        ];
-        for (at, bytes) in encodings.iter().enumerate() {
-            let read = read(bytes).expect("text");
-            assert_eq!(read.text, text, "{at}");
-            assert_eq!(read.guessed_from_line, (at == 6).then_some(1), "{at}");
+        ] {
+            let read = read(&bytes).expect("text");
+            assert_eq!((&*read.text, read.is_lossy), (text, false));
         }
+    }
+
+    #[test]
+    fn an_undeclared_encoding_is_not_guessed() {
+        let latin = read(b"f\xfcr").expect("text");
+        assert_eq!((&*latin.text, latin.is_lossy), ("f\u{fffd}r", true));
+        assert_eq!(read(b"a\0b\0").expect("text").text, "a\0b\0");
     }
 
     #[test]
@@ -136,15 +96,6 @@ mod tests {
         assert_eq!(first, "<?xml version='1.0' encoding='UTF-8'?><a b='ü'/>");
         assert_eq!(read(first.as_bytes()).expect("text").text, first);
         let unknown = b"<?xml version='1.0' encoding='klingon'?><a/>";
-        assert_eq!(
-            read(unknown),
-            Err(DecodeError::Unknown("klingon".to_owned()))
-        );
-    }
-
-    #[test]
-    fn binary_input_is_rejected() {
-        assert_eq!(read(b"ab\n\xff\x00\x01cd"), Err(DecodeError::Binary(2)));
-        assert_eq!(read(b"\xef\xbb\xbf\xff"), Err(DecodeError::Wrong("UTF-8")));
+        assert_eq!(read(unknown), Err(UnknownEncoding("klingon".to_owned())));
     }
 }

@@ -6,7 +6,7 @@ use quick_xml::{
     events::{BytesStart, Event},
 };
 
-use crate::terms::encoding::{self, DecodeError};
+use crate::terms::encoding::{self, REPLACEMENT};
 
 use super::{
     Element, Node,
@@ -113,12 +113,10 @@ pub enum Problem {
     #[error("character U+{0:04X} is not allowed in XML")]
     Character(u32),
     #[error(
-        "not UTF-8; if it is Latin-1, declare that in the first line: <?xml version=\"1.0\" \
+        "not UTF-8 or the declared encoding; if it is Latin-1, declare that in the first line: <?xml version=\"1.0\" \
          encoding=\"ISO-8859-1\"?>"
     )]
     Encoding,
-    #[error("the document's content is not valid in its declared encoding {0}")]
-    OtherEncoding(String),
     #[error("encoding {0} is not supported; convert the document to UTF-8")]
     UnknownEncoding(String),
     #[error("`{0}` is not a valid XML name")]
@@ -154,30 +152,34 @@ pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Element, ReadErr
             problem,
         });
     }
-    let read = encoding::read(bytes).map_err(|decode_error| {
-        let (line, problem) = match decode_error {
-            DecodeError::Binary(line) => (line, Problem::Encoding),
-            DecodeError::Wrong(name) => (1, Problem::OtherEncoding(name.to_owned())),
-            DecodeError::Unknown(name) => (1, Problem::UnknownEncoding(name)),
-        };
-        ReadError {
-            line: u32::try_from(line).unwrap_or(u32::MAX),
-            column: 1,
-            problem,
-        }
-    })?;
-    // XML without a declared encoding must be UTF-8, so do not accept a guess.
-    if read.guessed_from_line.is_some() {
-        let error =
-            std::str::from_utf8(bytes).expect_err("the encoding is guessed only for invalid UTF-8");
-        let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
-        return Err(locate(&valid, valid.len(), Problem::Encoding));
-    }
+    let read = encoding::read(bytes).map_err(|it| locate("", 0, Problem::UnknownEncoding(it.0)))?;
     let text = &*read.text;
+    if read.is_lossy
+        && let Some(at) = find_undecodable(text)
+    {
+        return Err(locate(text, at, Problem::Encoding));
+    }
     if limits.mend_characters {
         return Parser::new(&replace_forbidden(text), limits).run();
     }
     Parser::new(text, limits).run()
+}
+
+/// Returns the offset of the first replaced byte that is not in a comment.
+pub fn find_undecodable(text: &str) -> Option<usize> {
+    let mut reader = Reader::from_str(text);
+    loop {
+        let start = offset(reader.buffer_position());
+        let end = match reader.read_event() {
+            Ok(Event::Comment(_)) => continue,
+            Ok(Event::Eof) => return None,
+            Err(_) => return text.get(start..)?.find(REPLACEMENT).map(|at| start + at),
+            Ok(_) => offset(reader.buffer_position()),
+        };
+        if let Some(at) = text.get(start..end).and_then(|it| it.find(REPLACEMENT)) {
+            return Some(start + at);
+        }
+    }
 }
 
 struct Parser<'a> {

@@ -21,6 +21,8 @@ mod variables;
 
 use std::collections::BTreeMap;
 
+use crate::terms::encoding::{REPLACEMENT, UNDECODABLE};
+
 pub use braces::expand_braces;
 pub use location::{BlockSyntaxError, SourceLocation};
 use variables::{BuiltinContext, VariableTable, parse_definition};
@@ -43,9 +45,6 @@ pub struct IncludedFile {
     pub file: String,
     /// File contents.
     pub text: String,
-    /// The number of the first line that is not valid UTF-8, if any. A file with such a line is
-    /// read as Latin-1.
-    pub guessed_from_line: Option<u32>,
 }
 
 /// Reads the files that match a pattern. The first argument is the including file.
@@ -87,8 +86,6 @@ pub struct Tree {
     pub hosts: BTreeMap<String, u32>,
     /// Location and pattern of includes that match no file.
     pub missing: Vec<(SourceLocation, String)>,
-    /// First invalid line of each included file that is not UTF-8.
-    pub guessed: Vec<SourceLocation>,
     /// First use of `${_PWD}` in each file, and the directory assumed for it.
     pub folders: Vec<(SourceLocation, String)>,
 }
@@ -196,6 +193,10 @@ impl BlockParser<'_> {
                     line.push_str(next);
                     continues = more;
                 }
+            }
+            // A parameter is not decoded, and may have been stored with this character.
+            if !self.semicolons && line.contains(REPLACEMENT) {
+                return Err(BlockSyntaxError::at(&at, UNDECODABLE).with_hint("save it as UTF-8"));
             }
             self.parse_line(&at, &line, depth)?;
         }
@@ -428,11 +429,6 @@ impl BlockParser<'_> {
             self.tree.missing.push((at.clone(), pattern.clone()));
         }
         for file in files {
-            if let Some(line) = file.guessed_from_line {
-                self.tree
-                    .guessed
-                    .push(SourceLocation::new(&file.file, line));
-            }
             self.parse_file(&file.file, &file.text, depth + 1)?;
         }
         Ok(())

@@ -12,6 +12,7 @@ use super::{Error, ProxySettings, WebSettings, settings_files};
 use crate::files;
 use crate::process::nss;
 use crate::raft::{Identity, MemberRole};
+use crate::terms::encoding::{self, DecodedFile, REPLACEMENT, UNDECODABLE};
 use crate::terms::{CrmExit, NodeId, NodeName};
 
 /// The default peer port. Lease traffic uses this port + 1.
@@ -443,11 +444,34 @@ pub fn lease_address(mut peer: SocketAddr) -> SocketAddr {
 /// Loads a TOML settings file. Unknown settings, such as those of a newer release, only cause a
 /// warning.
 pub(super) fn load_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
-    let (settings, warnings) = parse_toml(path, &read_text_file(path)?)?;
+    let bytes = std::fs::read(path).map_err(|e| file_error("read", path, &e))?;
+    let (settings, warnings) = parse_toml(path, &decode_toml(path, &bytes)?)?;
     for warning in warnings {
         tracing::warn!(path = %path.display(), "{warning}");
     }
     Ok(settings)
+}
+
+/// Decodes a settings file. Only its comments may have undecodable bytes.
+pub(super) fn decode_toml(path: &Path, bytes: &[u8]) -> Result<String, Error> {
+    let invalid = |detail| Error::Config {
+        path: path.display().to_string(),
+        detail,
+    };
+    let DecodedFile { text, is_lossy } =
+        encoding::read(bytes).map_err(|e| invalid(e.to_string()))?;
+    // A character is in a comment if the settings do not depend on it. Invalid syntax is reported
+    // when the text is parsed.
+    if is_lossy && let Ok(settings) = text.parse::<toml::Table>() {
+        for (at, replaced) in text.match_indices(REPLACEMENT) {
+            let without = [&text[..at], &text[at + replaced.len()..]].concat();
+            if without.parse::<toml::Table>().ok().as_ref() != Some(&settings) {
+                let line = encoding::line_at(&text, at);
+                return Err(invalid(format!("line {line}: {UNDECODABLE}")));
+            }
+        }
+    }
+    Ok(text.into_owned())
 }
 
 /// Parses the text of a settings file. Also returns a warning for each unknown setting.
@@ -505,6 +529,15 @@ pub fn file_error(action: &'static str, path: &Path, e: &std::io::Error) -> Erro
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_comments_may_have_undecodable_bytes() {
+        let decode = |bytes: &[u8]| decode_toml(Path::new("f"), bytes).map_err(|e| e.to_string());
+        assert!(decode(b"# caf\xe9\nprofile = 'wan' # \xfc\n").is_ok());
+        assert_eq!(decode(b"\xef\xbb\xbfa = 1").as_deref(), Ok("a = 1"));
+        let error = decode(b"# \xe9\na = '''\n# caf\xe9'''").unwrap_err();
+        assert!(error.contains("line 3: "), "{error}");
+    }
 
     #[test]
     fn misplaced_setting_is_named_by_its_key() {

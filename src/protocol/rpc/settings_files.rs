@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 
-use super::node::{Settings, file_error, parse_toml, sbd_problem, write_private_file};
+use super::node::{Settings, decode_toml, file_error, parse_toml, sbd_problem, write_private_file};
 use super::{Error, NodeConfig, Paths, RemoteConfig};
 
 /// The tables that only `systole web` needs.
@@ -55,14 +55,7 @@ fn read(file: &Path) -> Result<String, Error> {
         ));
     }
     let bytes = std::fs::read(file).map_err(|e| invalid(file, e.to_string()))?;
-    String::from_utf8(bytes).map_err(|e| {
-        let valid = &e.as_bytes()[..e.utf8_error().valid_up_to()];
-        let line = valid.split(|byte| *byte == b'\n').count();
-        invalid(
-            file,
-            format!("line {line} is not UTF-8; save the file in that encoding"),
-        )
-    })
+    decode_toml(file, &bytes)
 }
 
 /// Returns the settings, and a warning for each unknown key.
@@ -240,8 +233,11 @@ mod tests {
             (&b"profile = fast"[..], "line 1"),
             (b"profile = 'nromal'", "nromal"),
             (b"[metrics]\nfrom = '192.0.2.0/24'", "line 2"),
-            (b"\n# caf\xe9\n", "line 2 is not UTF-8"),
-            (b"\xff\xfep\0r\0", "line 1 is not UTF-8"),
+            (
+                b"# caf\xe9\nadmin_group = 'caf\xe9'\n",
+                "line 2: this line is not valid UTF-8",
+            ),
+            (b"\xff\xfep\0r\0", "line 1"),
             (b"\0\0\0\0", "line 1"),
         ] {
             std::fs::write(&file, text).unwrap();

@@ -13,7 +13,7 @@ use crate::{
     xml::Limits,
 };
 
-fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
+fn read_input(file: &str) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let read = if file == "-" {
         std::io::stdin()
@@ -38,11 +38,7 @@ fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
         )
         .with_hint("split it, and load the parts one after the other"));
     }
-    let (text, warning) = decode::decode_with_warning(file, &bytes)?;
-    if let Some(warning) = warning {
-        shell.warn(&warning);
-    }
-    Ok(text)
+    decode::decode_configuration(file, &bytes)
 }
 
 /// Replaces the configuration with the contents of a file.
@@ -88,7 +84,7 @@ fn load_file(
                 .with_hint("for example: crm configure load update web.crm"));
         }
     };
-    let source = read_input(shell, file)?;
+    let source = read_input(file)?;
     let text = LoadInput {
         name: file,
         source: &source,

@@ -70,7 +70,7 @@ impl ManualMigration {
         if !shell.cib().is_ok_and(|it| state::is_in_maintenance(&it)) {
             return shell.warn("without a commit, Pacemaker's tickets, transient attributes and two-node mode are not copied");
         }
-        let text = std::fs::read_to_string(COROSYNC_CONF).unwrap_or_default();
+        let text = crate::decode::read_lossy(COROSYNC_CONF).unwrap_or_default();
         let was_two_node =
             CorosyncCluster::read(&text, COROSYNC_CONF, &self.0).is_ok_and(|it| it.0.is_two_node);
         let has_two = shell

@@ -88,9 +88,6 @@ pub(super) fn read(
                      directory too, and import again";
                 builder.note_no_equivalent(at, format!("include {pattern}"), text);
             }
-            for at in &tree.guessed {
-                builder.note_guessed_encoding(at);
-            }
             for (at, dir) in &tree.folders {
                 let new = format!("{dir}: the files referenced there must exist on every node");
                 builder.note_converted(at, "${_PWD}", new);

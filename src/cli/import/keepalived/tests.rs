@@ -185,7 +185,6 @@ fn files_are_included() {
         Ok(vec![crate::blocks::IncludedFile {
             file: "conf.d/a.conf".to_owned(),
             text: text.to_owned(),
-            guessed_from_line: None,
         }])
     };
     let context = ImportContext {

@@ -69,7 +69,7 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 
 /// `-R`: accepts only the change that pcs and crmsh make before they remove a stopped node.
 fn reload(tool: &mut Tool) -> Result<(), Failure> {
-    let text = std::fs::read_to_string("/etc/corosync/corosync.conf").unwrap_or_default();
+    let text = crate::decode::read_lossy("/etc/corosync/corosync.conf").unwrap_or_default();
     let listed = systole_admin::corosync_conf::parse_nodes(&text);
     let membership = MembershipView::fetch(&mut *tool.access)?;
     let is_listed = |member: &&Member| listed.iter().any(|it| it.0 == member.name.as_str());
