@@ -1,10 +1,10 @@
 //! The keys and types that commands print with `--json`.
 //!
-//! `json_output.txt` is a scenario that was run twice with the binary of e8396a7. Below each
+//! `json_output.txt` is a scenario that was run twice with the binary of ea75f568. Below each
 //! command are the fields that both runs printed, as `PARENT KEY:TYPE ...`, where `[]` stands for
 //! any array element. The type `null` only requires the key. Omitted are actions in progress,
-//! generated node attributes, and fields that an earlier status command lists. A command starts
-//! with a mode:
+//! generated node attributes, fields that an earlier status command lists, and the second forms of
+//! times and states. A command starts with a mode:
 //!
 //! - `setup` must succeed, and its output is ignored;
 //! - `once` runs exactly once;

@@ -1,6 +1,6 @@
 //! The names, types and label names of metrics, and the names of alerts.
 //!
-//! A line of `metrics.txt` is `ORIGIN NAME TYPE LABEL...`. The origin says where in e8396a7 the
+//! A line of `metrics.txt` is `ORIGIN NAME TYPE LABEL...`. The origin says where in ea75f568 the
 //! metric was recorded, and it is looked up in the same place now:
 //!
 //! - `scrape`: `/metrics` of a single-node cluster that runs `inputs/cluster.crm`;

@@ -1,9 +1,9 @@
-//! Checks that the interfaces of release e8396a7 still exist: RPC messages, `--json` output, HTTP
+//! Checks that the interfaces of release ea75f568 still exist: RPC messages, `--json` output, HTTP
 //! routes, metrics and alerts.
 //!
 //! The fixtures were recorded from that release, never from the current code. A failure means that
-//! a client or an older node would break, so fix the code and leave the fixture as it is. Additions
-//! to an interface pass.
+//! a client or a node of that release would break, so fix the code. Remove an entry only if the
+//! manual does not show it, or with an upgrade step in the changelog. Additions pass.
 
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,8 @@
 //! upgrades.
 //!
 //! `rpc_messages.txt` was generated from the type definitions and serde attributes in the sources
-//! of e8396a7. Every variant of every nested type occurs at least once, and every optional field
+//! of e8396a7, and ea75f568 sends the same.
+//! Every variant of every nested type occurs at least once, and every optional field
 //! both with a value and as `null`. A line is `KIND JSON`; the kinds `PeerCall/NAME` and
 //! `AdminCall/NAME` are responses to named calls. The join messages have private types and are
 //! checked in `src/cluster/rpc/tests/released_messages.rs`.
