@@ -324,8 +324,8 @@ fn surplus_guard_exits_and_the_active_one_stays() {
 
 #[test]
 fn guard_with_watchdog_locks_its_code_in_memory_and_little_else() {
-    if !rustix::process::geteuid().is_root() {
-        eprintln!("SKIPPED: only root may lock memory");
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root may lock memory") {
         return;
     }
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -103,8 +103,10 @@ fn every_command_and_tool_has_a_man_page_with_all_options() {
 fn man_pages_render_without_warnings() {
     let can = Command::new("man").arg("--version").output();
     let groff = Command::new("groff").arg("--version").output();
-    if !can.is_ok_and(|it| it.status.success()) || !groff.is_ok_and(|it| it.status.success()) {
-        eprintln!("skipped: man or groff is not installed");
+    let has_both = [can, groff]
+        .iter()
+        .all(|it| it.as_ref().is_ok_and(|it| it.status.success()));
+    if !crate::fixtures::require(has_both, "man or groff is not installed") {
         return;
     }
     let dir = tempfile::tempdir().expect("a folder");

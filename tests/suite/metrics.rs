@@ -43,13 +43,7 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|dir| dir.join(name));
     let found = found.into_iter().find(|file| file.is_file());
-    if found.is_none() {
-        assert!(
-            !std::env::var("CI").is_ok_and(|ci| ci == "true"),
-            "CI=true, and there is no {name}"
-        );
-        eprintln!("SKIPPED: there is no {name}");
-    }
+    crate::fixtures::require(found.is_some(), &format!("{name} is not installed"));
     found
 }
 

@@ -22,12 +22,9 @@ fn open_to_all(path: &Path) {
 
 #[test]
 fn acls_restrict_the_admin_group() {
-    if !rustix::process::geteuid().is_root() {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "tests cannot be skipped in CI"
-        );
-        return eprintln!("skipped: only root can run a tool as another user");
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root can run a tool as another user") {
+        return;
     }
     let group = nix::unistd::Group::from_gid(NOBODY.into());
     let group = group

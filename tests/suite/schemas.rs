@@ -48,27 +48,22 @@ for name in words:
 #[test]
 fn validator_and_relax_ng_schemas_agree() {
     let Some(python) = python() else {
-        skip("python3 with lxml is not installed");
+        crate::fixtures::require(false, "python3 with lxml is not installed");
         return;
     };
     let mut documents: Vec<(String, Element)> = examples()
         .into_iter()
         .map(|text| ("example".to_owned(), parsed(text.as_bytes())))
         .collect();
-    match recorded() {
-        Some(folder) => {
-            let files = fs::read_dir(folder).unwrap();
-            let mut paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
-            paths.sort();
-            for path in paths {
-                let name = path.file_stem().unwrap().to_string_lossy().into_owned();
-                documents.push((name, parsed(&fs::read(&path).unwrap())));
-            }
+    // Without the recorded CIBs, the built-in examples are still checked.
+    if let Some(folder) = recorded() {
+        let files = fs::read_dir(folder).unwrap();
+        let mut paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
+        paths.sort();
+        for path in paths {
+            let name = path.file_stem().unwrap().to_string_lossy().into_owned();
+            documents.push((name, parsed(&fs::read(&path).unwrap())));
         }
-        // Without the recorded CIBs, the built-in examples are still checked.
-        None => eprintln!(
-            "skipped: no recorded CIBs (shared/conformance/scheduler/cases/xml) beside the project"
-        ),
     }
     let mut cases = Vec::new();
     for (name, document) in documents {
@@ -295,12 +290,4 @@ fn places(element: &Element, here: &mut Vec<usize>, found: &mut Vec<Vec<usize>>)
             here.pop();
         }
     }
-}
-
-fn skip(why: &str) {
-    assert!(
-        std::env::var_os("CI").is_none(),
-        "CI is set, and this can't be checked: {why}"
-    );
-    eprintln!("SKIPPED: {why}");
 }

@@ -30,14 +30,7 @@ pub(crate) fn is_there(program: &str) -> bool {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .status();
-    if found.is_err() {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "{program} is not installed, and tests cannot be skipped in CI"
-        );
-        eprintln!("skipped: {program} is not on this machine");
-    }
-    found.is_ok()
+    crate::fixtures::require(found.is_ok(), &format!("{program} is not installed"))
 }
 
 /// A directory with a CIB file and a `crm` symlink.

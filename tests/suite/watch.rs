@@ -36,20 +36,12 @@ fn text(bytes: &[u8]) -> String {
 fn has_peer() -> bool {
     let version = Command::new(PEER).arg("--version").output();
     let there = version.is_ok_and(|it| text(&it.stdout).starts_with("Pacemaker"));
-    if !there {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "CI is set, and {PEER} is not Pacemaker's"
-        );
-        eprintln!("SKIPPED: {PEER} is not installed");
-    }
-    there
+    crate::fixtures::require(there, &format!("Pacemaker's {PEER} is not installed"))
 }
 
 #[test]
 fn decisions_on_recorded_cases_match_pacemaker() {
     let Some(cases) = cases().filter(|_| has_peer()) else {
-        eprintln!("SKIPPED: nothing to compare");
         return;
     };
     let folder = tempfile::tempdir().expect("a folder");

@@ -120,12 +120,9 @@ fn every_view_renders_and_resists_injection() {
 
 #[test]
 fn unprivileged_local_user_has_only_acl_permissions() {
-    if !rustix::process::geteuid().is_root() {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "tests cannot be skipped in CI"
-        );
-        return eprintln!("SKIPPED: only root can ask as another user");
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root can ask as another user") {
+        return;
     }
     let Some(bash) = program("bash") else { return };
     let node = Node::start();
@@ -167,12 +164,9 @@ fn unprivileged_local_user_has_only_acl_permissions() {
 
 #[test]
 fn partial_acl_role_acts_without_a_preview() {
-    if !rustix::process::geteuid().is_root() {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "tests cannot be skipped in CI"
-        );
-        return eprintln!("SKIPPED: only root can ask as another user");
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root can ask as another user") {
+        return;
     }
     let Some(bash) = program("bash") else { return };
     let node = Node::start();
