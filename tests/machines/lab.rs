@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::cluster::HOSTS;
 
@@ -99,20 +99,19 @@ impl Lab {
 
     /// Like `until`, with a custom time limit.
     pub(crate) fn until_within(&self, host: &str, line: &str, limit: Duration) -> String {
-        let began = Instant::now();
-        loop {
+        let mut said = String::new();
+        let done = crate::wait::within(limit, || {
             // Use a short timeout, because a machine that is going down never responds.
-            let (fine, said) = self.tried_for(host, line, LONG / 8);
-            if fine {
-                return said.trim().to_owned();
-            }
-            assert!(
-                began.elapsed() < limit,
-                "{host}: {line}: not within {limit:?}\n{said}\n{}",
-                self.console(host)
-            );
-            std::thread::sleep(Duration::from_millis(500));
-        }
+            let fine;
+            (fine, said) = self.tried_for(host, line, LONG / 8);
+            fine
+        });
+        assert!(
+            done.is_some(),
+            "{host}: {line}: not within {limit:?}\n{said}\n{}",
+            self.console(host)
+        );
+        said.trim().to_owned()
     }
 
     /// Runs a command as an external client on the machines' network.

@@ -37,6 +37,8 @@ mod released;
 mod repository;
 mod short;
 mod stacks;
+#[path = "../support/wait.rs"]
+mod wait;
 
 use cluster::Cluster;
 

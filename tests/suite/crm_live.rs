@@ -332,15 +332,17 @@ fn guard_with_watchdog_locks_its_code_in_memory_and_little_else() {
     let dog = dir.path().join("dog");
     std::fs::write(&dog, "").expect("writable");
     let node = Node::start_with(&format!("\n[watchdog]\ndevice = {dog:?}\n"));
-    let guards = loopback::guards_of(&node.home());
-    let [guard] = guards[..] else {
-        panic!("expected one guard, found {guards:?}")
-    };
+    // On a slow host, the daemon starts further guards, which exit.
+    let guard = until("a single guard", || {
+        match loopback::guards_of(&node.home())[..] {
+            [guard] => Some(guard),
+            _ => None,
+        }
+    });
     let program = memory_kib(guard, "VmExe");
-    assert!(
-        memory_kib(guard, "VmLck") >= program,
-        "the guard's binary must be locked in memory"
-    );
+    until("the guard's binary to be locked in memory", || {
+        memory_kib(guard, "VmLck") >= program
+    });
     within(TIMEOUT, || memory_kib(guard, "VmRSS") >= program);
     let resident = memory_kib(guard, "VmRSS");
     assert!(

@@ -28,12 +28,10 @@ fn reusable_token(node: &Node) -> Value {
         "learner",
         "--json",
     ];
-    let attempts = (0..100).map(|_| {
-        std::thread::sleep(std::time::Duration::from_millis(100));
-        node.run(&args)
+    let created = crate::wait::until("a token", || {
+        Some(node.run(&args)).filter(|it| it.status.success())
     });
-    let created = attempts.into_iter().find(|output| output.status.success());
-    serde_json::from_slice(&created.expect("a token").stdout).expect("JSON")
+    serde_json::from_slice(&created.stdout).expect("JSON")
 }
 
 #[test]

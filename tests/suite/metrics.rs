@@ -429,6 +429,7 @@ fn an_outage_and_a_failure_are_counted() {
     assert!(
         text.contains("systole_action_seconds_bucket{agent=\"ocf:systole:Dummy\",action=\"start\"")
     );
+    let began = Instant::now();
     node.ok("crm -w configure location away one -inf: n1");
     std::thread::sleep(Duration::from_secs(2));
     node.ok("crm -w configure delete away");
@@ -438,7 +439,8 @@ fn an_outage_and_a_failure_are_counted() {
         0.0
     );
     let sum = value(&text, "systole_outage_seconds_total{resource=\"one\"}");
-    assert!((2.0..8.0).contains(&sum), "{sum}");
+    let most = began.elapsed().as_secs_f64();
+    assert!((2.0..most).contains(&sum), "{sum} of {most} s");
     node.ok("crm configure delete off");
     let text = web.fresh();
     assert!(!text.contains("resource=\"off\""), "{text}");

@@ -13,10 +13,11 @@ use std::{
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio},
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use crate::loopback::{Node, SYSTOLE as PROGRAM};
+use crate::wait::{TIMEOUT, within};
 
 const CIB: &str = r#"<cib crm_feature_set="3.19.0" validate-with="pacemaker-4.0" admin_epoch="0" epoch="1" num_updates="0">
 <configuration><crm_config><cluster_property_set id="o"><nvpair id="f" name="fencing-enabled" value="false"/></cluster_property_set></crm_config>
@@ -131,17 +132,11 @@ impl Person {
 
     /// Waits until the screen shows `wanted`, then consumes and returns the output up to it.
     pub(crate) fn sees(&mut self, wanted: &str) -> String {
-        let end = Instant::now() + Duration::from_secs(30);
-        loop {
-            let mut seen = self.seen.lock().expect("lock is not poisoned");
-            if let Some(at) = seen.find(wanted) {
-                let rest = seen.split_off(at + wanted.len());
-                return std::mem::replace(&mut seen, rest);
-            }
-            assert!(Instant::now() < end, "no {wanted:?} in {seen:?}");
-            drop(seen);
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let seen = || self.seen.lock().expect("lock is not poisoned");
+        let Some(at) = within(TIMEOUT, || seen().find(wanted)) else {
+            panic!("no {wanted:?} in {:?}", seen().clone());
+        };
+        seen().drain(..at + wanted.len()).collect()
     }
 
     pub(crate) fn types(&mut self, keys: &str) {
@@ -151,14 +146,10 @@ impl Person {
 
     /// Waits for the program to exit and returns the remaining output.
     pub(crate) fn leaves(mut self) -> String {
-        let end = Instant::now() + Duration::from_secs(30);
-        while self.child.try_wait().expect("a child").is_none() {
-            if Instant::now() > end {
-                // Kill our child, which would otherwise run forever.
-                self.child.kill().expect("the signal is sent");
-                panic!("the shell did not exit");
-            }
-            std::thread::sleep(Duration::from_millis(20));
+        if within(TIMEOUT, || self.child.try_wait().expect("a child")).is_none() {
+            // Kill our child, which would otherwise run forever.
+            self.child.kill().expect("the signal is sent");
+            panic!("the shell did not exit");
         }
         std::thread::sleep(Duration::from_millis(200));
         self.seen.lock().expect("lock is not poisoned").clone()

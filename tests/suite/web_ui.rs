@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::loopback::{Node, free_address};
 use crate::metrics::{Running, Web, get, program};
-use crate::wait::until;
+use crate::wait::{TIMEOUT, until, within};
 
 /// UID of an unprivileged user.
 const NOBODY: u32 = 65534;
@@ -307,15 +307,12 @@ fn browser_shows_a_failure_without_reloading() {
     let page = Web::start(&node);
     browser.open(&format!("http://localhost:{}/", page.at.port()));
     let until_it_says = |sentence: &str| {
-        let mut seen = String::new();
-        for _ in 0..100 {
-            seen = browser.answer();
-            if seen.contains(sentence) {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(100));
-        }
-        panic!("{sentence:?} did not appear within 10 s; the page shows {seen:?}");
+        let found = within(TIMEOUT, || browser.answer().contains(sentence));
+        assert!(
+            found.is_some(),
+            "{sentence:?} did not appear in {:?}",
+            browser.answer()
+        );
     };
     until_it_says("web is running.");
     browser.run("window.before = true");
