@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use systole::xml::{Element, Limits, read};
+use systole_core::xml::{Element, Limits, read};
 
 /// A level at which a case is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

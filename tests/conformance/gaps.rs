@@ -11,7 +11,7 @@ const HEADER: &str = "\
 ";
 
 fn path() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/known-gaps.txt")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/known-gaps.txt")
 }
 
 /// Returns the listed levels for each case.

@@ -1,8 +1,8 @@
 //! Checks that incremental scheduling, which reuses cached state, gives the same result as a full
 //! run.
 
-use systole::policy::{Input, Outcome, SchedulerCache, schedule, schedule_cached};
-use systole::xml::Element;
+use systole_core::policy::{Input, Outcome, SchedulerCache, schedule, schedule_cached};
+use systole_core::xml::Element;
 
 /// Schedules the CIB, several small variations of it, and the CIB again, each both incrementally
 /// and from scratch, and compares the results.

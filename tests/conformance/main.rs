@@ -29,8 +29,8 @@ use std::sync::{Arc, Mutex};
 
 use compare::{Difference, LEVELS, Level};
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::graph;
-use systole::xml::{self, Limits};
+use systole_core::graph;
+use systole_core::xml::{self, Limits};
 
 /// A recorded case.
 #[derive(Clone, serde::Deserialize)]

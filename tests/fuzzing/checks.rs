@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use systole::cib::{Cib, schema};
-use systole::graph::{self, ActionKind, Graph, Rule};
-use systole::policy::{self, Outcome, SchedulerCache};
-use systole::simulate::{KnownResources, TransitionEnd, WorkingCib, execute};
-use systole::xml::{Element, write};
+use systole_core::cib::{Cib, schema};
+use systole_core::graph::{self, ActionKind, Graph, Rule};
+use systole_core::policy::{self, Outcome, SchedulerCache};
+use systole_core::simulate::{KnownResources, TransitionEnd, WorkingCib, execute};
+use systole_core::xml::{Element, write};
 
 use crate::generate::input;
 use crate::ordering_cycles;

@@ -1,7 +1,7 @@
 //! Generates a random configuration: options, nodes and the resource tree. The result is one that a
 //! user could write.
 
-use systole::xml::Element;
+use systole_core::xml::Element;
 
 use crate::constraints;
 use crate::rng::Dice;

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use systole::xml::Element;
+use systole_core::xml::Element;
 
 use crate::config::{Flavour, Name, World};
 use crate::rng::Dice;

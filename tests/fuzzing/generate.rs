@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use systole::graph::ActionKind;
-use systole::policy::{self, Input};
-use systole::simulate::{Injections, KnownResources, OpSpec, WorkingCib, execute, inject};
-use systole::xml::{self, Element, Limits, Node};
+use systole_core::graph::ActionKind;
+use systole_core::policy::{self, Input};
+use systole_core::simulate::{Injections, KnownResources, OpSpec, WorkingCib, execute, inject};
+use systole_core::xml::{self, Element, Limits, Node};
 
 use crate::config::{self, Flavour};
 use crate::rng::Dice;

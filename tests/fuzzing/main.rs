@@ -42,7 +42,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::xml::{Element, write};
+use systole_core::xml::{Element, write};
 
 use checks::Problem;
 use config::Flavour;

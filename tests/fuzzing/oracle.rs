@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 
-use systole::xml::{Element, write};
 use systole_cli::watch::{
     ComparisonCase, SchedulerResult, with_legacy_option_names, without_version_specific_rows,
 };
+use systole_core::xml::{Element, write};
 
 use crate::checks::Problem;
 use crate::generate::input;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use systole::xml::Element;
+use systole_core::xml::Element;
 
 /// An action of a top-level resource.
 type Step<'a> = (&'a str, &'a str);

@@ -1,7 +1,7 @@
 //! Shrinks a failing CIB by removing elements and then attributes for as long as it still fails.
 
-use systole::cib::{Cib, schema};
-use systole::xml::Element;
+use systole_core::cib::{Cib, schema};
+use systole_core::xml::Element;
 
 use crate::generate::places;
 

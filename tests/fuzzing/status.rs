@@ -1,7 +1,7 @@
 //! Generates a status section for a configuration: nodes in every state, with both realistic and
 //! impossible operation histories.
 
-use systole::xml::Element;
+use systole_core::xml::Element;
 
 use crate::config::{Flavour, Primitive, World};
 use crate::rng::Dice;
