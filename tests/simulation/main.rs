@@ -91,8 +91,8 @@ fn takeover_is_safe_and_short_interruptions_cost_nothing() {
     }
 }
 
-/// The other takeover bugs need too many runs for a debug build; `.ci/explore` searches for them.
 #[test]
+#[ignore = "takes minutes: .ci/explore"]
 fn common_takeover_bugs_are_found() {
     for bug in [
         Bug::SuspectIsLost,

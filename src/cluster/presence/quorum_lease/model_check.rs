@@ -522,7 +522,17 @@ const RESTART_WITH_RECORD: Bound = Bound {
 
 #[test]
 fn no_lease_is_held_when_the_loss_of_a_node_is_proven() {
-    for bound in SCENARIOS {
+    assert_no_violation(&SCENARIOS[..3]);
+}
+
+#[test]
+#[ignore = "takes minutes: .ci/explore"]
+fn no_interleaving_of_further_faults_leaves_a_lease_on_a_lost_node() {
+    assert_no_violation(&SCENARIOS[3..]);
+}
+
+fn assert_no_violation(bounds: &[Bound]) {
+    for &bound in bounds {
         let report = explore(bound);
         println!("{bound:?}: {} states", report.states);
         assert_eq!(report.violation, None, "{bound:?}");
