@@ -90,7 +90,7 @@ const SMOKE: &[&str] = &[
     "takeover::a_reload_causes_no_resource_action",
     "two_nodes::exactly_one_node_survives_a_partition",
     "two_nodes::graceful_shutdown_causes_no_fencing",
-    "vrrp::is_moved_by_a_cluster",
+    "vrrp::moves_within_the_cluster",
     // These start no cluster.
     "differential::accepted_differences_are_documented",
     "differential::shrinking_keeps_what_fails",
