@@ -8,18 +8,20 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use systole::terms::{DateTime, NodeId};
 use systole::xml::write::pretty;
 use systole_cluster::raft::{Level, Member, Raft, State, Transport, TransportError};
 use systole_cluster::rpc::{NodeConfig, Paths};
 
 use super::released::{unpack_last_release, unpack_state};
-use crate::loopback::{SYSTOLE, free_addresses, guards_of};
+use crate::loopback::{Cluster, Launcher, SYSTOLE};
+use crate::wait::within;
 
 /// The level of a fully upgraded cluster.
 const OURS: u64 = Level::MAX_SUPPORTED.0 as u64;
@@ -112,188 +114,67 @@ fn released_data_directories_open_with_all_their_contents() {
     }
 }
 
-/// Three daemons on loopback, each of which can run either version.
-struct Cluster {
-    dir: tempfile::TempDir,
-    old: PathBuf,
-    daemons: [Option<Child>; 3],
+/// Three daemons on loopback, each of which can run either release.
+struct MixedCluster {
+    nodes: Cluster,
+    old: Launcher,
+    new: Launcher,
 }
 
-impl Cluster {
+impl MixedCluster {
     /// Forms a cluster, with the last release on the nodes in `old_nodes`. Returns `None` if its
     /// binary is missing.
     fn with_last_release_on(old_nodes: &[usize]) -> Option<Self> {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let old = dir.path().join("systole-old");
-        unpack_last_release(&old).then_some(())?;
-        let mut cluster = Self {
-            dir,
-            old: old.clone(),
-            daemons: [const { None }; 3],
-        };
-        let addresses = free_addresses(3);
+        let mut nodes = Cluster::empty();
+        let (mut old, new) = (Launcher::new("wan"), Launcher::new("wan"));
+        old.program = nodes.dir.path().join("systole-old");
+        unpack_last_release(&old.program).then_some(())?;
         for n in 1..=3 {
-            let (name, address) = (format!("n{n}"), &addresses[n - 1]);
-            let at = ["--name", &name, "--address", address];
-            let program = match old_nodes.contains(&n) {
-                true => old.clone(),
-                false => SYSTOLE.into(),
-            };
-            let token = match n {
-                1 => String::new(),
-                _ => cluster.ok(&program, 1, &["token"]),
-            };
-            match n {
-                1 => cluster.ok(&program, n, &[&["init"][..], &at].concat()),
-                _ => cluster.ok(&program, n, &[&["join"][..], &at, &[token.trim()]].concat()),
-            };
-            cluster.start(&program, n);
+            nodes.launcher = if old_nodes.contains(&n) { &old } else { &new }.clone();
+            nodes.add_node();
+            nodes.launcher = new.clone();
             // The last release creates a cluster at level 1.
-            cluster.until("the level is raised", |it| it.level(n) == OURS);
+            nodes.eventually("the level is raised", |it| {
+                let status = it.say(n, "crm cluster status --json");
+                let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
+                status["more"]["level"]["now"] == OURS
+            });
         }
-        Some(cluster)
-    }
-
-    fn home(&self, n: usize) -> PathBuf {
-        self.dir.path().join(format!("n{n}"))
-    }
-
-    fn run(&self, program: &Path, n: usize, words: &[&str]) -> Output {
-        Command::new(program)
-            .args(words)
-            .env("SYSTOLE_DIR", self.home(n))
-            .env_remove("CIB_file")
-            .output()
-            .expect("the program starts")
-    }
-
-    fn ok(&self, program: &Path, n: usize, words: &[&str]) -> String {
-        let output = self.run(program, n, words);
-        assert!(
-            output.status.success(),
-            "{words:?} on n{n}: {output:?}\n{}",
-            self.logs()
-        );
-        String::from_utf8_lossy(&output.stdout).into_owned()
-    }
-
-    /// Starts a daemon and waits until it has joined.
-    fn start(&mut self, program: &Path, n: usize) {
-        let log = self.dir.path().join(format!("log{n}"));
-        let log = std::fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(log);
-        let log = log.expect("a file");
-        let daemon = Command::new(program)
-            .args(["daemon", "--profile", "wan", "--dir"])
-            .arg(self.home(n))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a file"))
-            .stderr(log)
-            .spawn();
-        self.daemons[n - 1] = Some(daemon.expect("the program starts"));
-        let program = program.to_owned();
-        self.until(&format!("n{n} takes part"), |cluster| {
-            let ready = cluster.run(&program, n, &["crm", "cluster", "wait", "5"]);
-            ready.status.success()
-        });
+        Some(Self { nodes, old, new })
     }
 
     /// Stops a daemon gracefully and starts another binary in its place.
-    fn replace(&mut self, n: usize, program: &Path) {
+    fn replace(&mut self, n: usize, launcher: &Launcher) {
         self.stop(n);
-        self.start(program, n);
+        self.nodes.launcher = launcher.clone();
+        self.nodes.daemon(n);
+        self.nodes.await_ready(n);
+        self.nodes.launcher = self.new.clone();
     }
 
     fn stop(&mut self, n: usize) {
-        let old = self.old.clone();
-        self.until("all are online", |cluster| {
+        self.nodes.eventually("all are online", |nodes| {
             (1..=3).all(|n| {
-                let status = cluster.run(&old, n, &["crm", "status"]).stdout;
+                let status = self.old.run(&nodes.home(n), &["crm", "status"]).stdout;
                 String::from_utf8_lossy(&status).contains("Online: [ n1 n2 n3 ]")
             })
         });
-        let mut daemon = self.daemons[n - 1].take().expect("the daemon is running");
-        let pid = i32::try_from(daemon.id()).expect("the PID fits in i32");
-        let pid = rustix::process::Pid::from_raw(pid).expect("not 0");
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM)
-            .expect("the signal is sent");
-        let mut ended = false;
-        for _ in 0..600 {
-            ended = daemon
-                .try_wait()
-                .expect("waiting for the process succeeds")
-                .is_some();
-            if ended {
-                break;
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        if !ended {
-            self.daemons[n - 1] = Some(daemon);
-            panic!("n{n} did not exit within 30 s\n{}", self.logs());
-        }
-    }
-
-    fn until(&self, what: &str, true_at_last: impl Fn(&Self) -> bool) {
-        let end = Instant::now() + Duration::from_secs(60);
-        while !true_at_last(self) {
-            let seen = || {
-                let status = self.run(&self.old, 1, &["cibadmin", "-Q", "-o", "status"]);
-                String::from_utf8_lossy(&status.stdout).into_owned()
-            };
-            assert!(
-                Instant::now() < end,
-                "timed out after 60 s waiting for: {what}\n{}\n{}",
-                seen(),
-                self.logs()
-            );
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    }
-
-    fn level(&self, n: usize) -> u64 {
-        let status = self.ok(
-            Path::new(SYSTOLE),
-            n,
-            &["crm", "cluster", "status", "--json"],
+        let daemon = &mut self.nodes.daemons[n - 1];
+        kill_process(Pid::from_child(daemon), Signal::TERM).expect("the signal is sent");
+        let exit = within(Duration::from_secs(30), || {
+            daemon.try_wait().expect("a child")
+        });
+        assert!(
+            exit.is_some(),
+            "n{n} did not exit within 30 s\n{}",
+            self.nodes.logs()
         );
-        let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
-        status["more"]["level"]["now"].as_u64().expect("a number")
-    }
-
-    fn logs(&self) -> String {
-        let log = |n: usize| {
-            let text = std::fs::read_to_string(self.dir.path().join(format!("log{n}")));
-            let text = text.unwrap_or_default();
-            // Drop the lines about policy engine runs, which the writer triggers constantly.
-            let lines = text.lines().filter(|line| !line.contains("nothing to do"));
-            let lines: Vec<&str> = lines.collect();
-            let last = &lines[lines.len().saturating_sub(60)..];
-            format!("--- n{n}\n{}\n", last.join("\n"))
-        };
-        (1..=3).map(log).collect()
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        let guards: Vec<_> = (1..=3).flat_map(|n| guards_of(&self.home(n))).collect();
-        for daemon in self.daemons.iter_mut().flatten() {
-            // Ignore errors: the test is over, whatever state the daemon is in.
-            let _ = daemon.kill();
-            let _ = daemon.wait();
-        }
-        for guard in guards {
-            let _ = rustix::process::kill_process(guard, rustix::process::Signal::KILL);
-        }
     }
 }
 
 /// Writes one property after another through each node in turn until `end` is set. Returns the
 /// number of acknowledged writes.
-fn write_on(program: &Path, homes: &[PathBuf], end: &AtomicBool) -> usize {
+fn write_on(tools: &Launcher, homes: &[PathBuf], end: &AtomicBool) -> usize {
     let mut written = 0;
     // A node that is being replaced does not respond, so the same write goes to the next one.
     for home in homes.iter().cycle() {
@@ -301,14 +182,16 @@ fn write_on(program: &Path, homes: &[PathBuf], end: &AtomicBool) -> usize {
             break;
         }
         let name = format!("written-{written}");
-        let words = ["--type", "crm_config", "--name", &name, "--update", "1"];
-        let write = Command::new(program)
-            .arg("crm_attribute")
-            .args(words)
-            .env("SYSTOLE_DIR", home)
-            .env_remove("CIB_file")
-            .output();
-        if write.expect("the program starts").status.success() {
+        let words = [
+            "crm_attribute",
+            "--type",
+            "crm_config",
+            "--name",
+            &name,
+            "--update",
+            "1",
+        ];
+        if tools.run(home, &words).status.success() {
             written += 1;
         }
         std::thread::sleep(Duration::from_millis(20));
@@ -318,16 +201,16 @@ fn write_on(program: &Path, homes: &[PathBuf], end: &AtomicBool) -> usize {
 
 #[test]
 fn rolling_upgrade_and_downgrade_lose_no_acknowledged_write() {
-    let Some(mut cluster) = Cluster::with_last_release_on(&[1, 2, 3]) else {
+    let Some(mut cluster) = MixedCluster::with_last_release_on(&[1, 2, 3]) else {
         return;
     };
-    let (old, new) = (cluster.old.clone(), PathBuf::from(SYSTOLE));
-    let homes: Vec<PathBuf> = (1..=3).map(|n| cluster.home(n)).collect();
+    let (old, new) = (cluster.old.clone(), cluster.new.clone());
+    let homes: Vec<PathBuf> = (1..=3).map(|n| cluster.nodes.home(n)).collect();
     let end = AtomicBool::new(false);
     let written = std::thread::scope(|scope| {
         let writer = scope.spawn(|| write_on(&old, &homes, &end));
         let replaced = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            for (n, program) in [
+            for (n, launcher) in [
                 (3, &new),
                 (2, &new),
                 (1, &new),
@@ -335,7 +218,7 @@ fn rolling_upgrade_and_downgrade_lose_no_acknowledged_write() {
                 (2, &old),
                 (3, &old),
             ] {
-                cluster.replace(n, program);
+                cluster.replace(n, launcher);
             }
         }));
         end.store(true, Ordering::SeqCst);
@@ -344,7 +227,7 @@ fn rolling_upgrade_and_downgrade_lose_no_acknowledged_write() {
     });
     assert!(written > 20, "only {written} writes were acknowledged");
     for n in 1..=3 {
-        let shown = cluster.ok(&new, n, &["crm", "configure", "show"]);
+        let shown = cluster.nodes.say(n, "crm configure show");
         let lost = (0..written).find(|i| !shown.contains(&format!("written-{i}=1")));
         assert_eq!(lost, None, "an acknowledged write is missing on n{n}");
     }
@@ -353,17 +236,14 @@ fn rolling_upgrade_and_downgrade_lose_no_acknowledged_write() {
 #[test]
 fn this_release_and_the_last_join_each_other() {
     for old_nodes in [&[1][..], &[2, 3]] {
-        let Some(mut cluster) = Cluster::with_last_release_on(old_nodes) else {
+        let Some(mut cluster) = MixedCluster::with_last_release_on(old_nodes) else {
             return;
         };
         cluster.stop(1);
-        let new = Path::new(SYSTOLE);
-        cluster.ok(
-            new,
-            2,
-            &["crm", "configure", "property", "stonith-enabled=false"],
-        );
-        let shown = cluster.ok(new, 3, &["crm", "configure", "show"]);
+        cluster
+            .nodes
+            .say(2, "crm configure property stonith-enabled=false");
+        let shown = cluster.nodes.say(3, "crm configure show");
         assert!(shown.contains("stonith-enabled=false"), "{shown}");
     }
 }

@@ -225,23 +225,24 @@ impl Cluster {
         Self::empty().with_nodes(3)
     }
 
-    /// Bootstraps the cluster, and joins the other nodes one by one.
     pub(crate) fn with_nodes(mut self, count: usize) -> Self {
-        self.launcher.create(&self.home(1), None);
-        self.daemon(1);
-        self.await_ready(1);
-        for n in 2..=count {
-            let token = self.ok(1, &["token"]);
-            let token = token.split_whitespace().last();
-            self.launcher.create(&self.home(n), token);
-            self.daemon(n);
-            self.eventually("the node has joined", |c| {
-                let text = c.run(1, &["crm", "status"]).1;
-                text.lines()
-                    .any(|line| line.contains("Online:") && line.contains(&format!("n{n}")))
-            });
-        }
+        (0..count).for_each(|_| self.add_node());
         self
+    }
+
+    /// Bootstraps the cluster or joins a further node, and waits until the node takes part.
+    pub(crate) fn add_node(&mut self) {
+        let n = self.daemons.len() + 1;
+        let printed = (n > 1).then(|| self.ok(1, &["token"]));
+        let token = printed.as_ref().and_then(|it| it.split_whitespace().last());
+        self.launcher.create(&self.home(n), token);
+        self.daemon(n);
+        self.await_ready(n);
+        self.eventually("the node is online", |c| {
+            let text = c.run(1, &["crm", "status"]).1;
+            text.lines()
+                .any(|line| line.contains("Online:") && line.contains(&format!("n{n}")))
+        });
     }
 
     pub(crate) fn home(&self, n: usize) -> PathBuf {
