@@ -499,7 +499,10 @@ fn takes_over_from_vrrp_resources() {
         &conf(&lab, "virtual_routes {\n10.78.0.0/24 via 10.77.0.9\n}"),
     );
     for host in HOSTS {
-        pair.succeeds(host, "crm configure property stonith-enabled=false");
+        pair.wait("the daemon", || {
+            let line = "crm configure property stonith-enabled=false";
+            pair.run(host, line).code == 0
+        });
         pair.succeeds(host, &format!("crm import --mixed --apply {host}=FILE"));
     }
     pair.await_master("host1");

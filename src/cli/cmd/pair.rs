@@ -357,45 +357,12 @@ fn apply_again(
 fn set_up(shell: &mut Shell, options: &SavedOptions, data: &Path) -> Result<Vec<String>, Failure> {
     let Change { old, new, removed } = plan(shell, options, Overrides::Discard)?;
     std::fs::create_dir_all(run_dir(PID_FILE))?;
-    for id in &removed {
-        hand_over_routes(&old, id)?;
-    }
     let result = activate(shell, &old, &new).and_then(|()| start(shell, options, data));
     if result.is_err() {
         let _ = std::fs::remove_file(SavedOptions::path(data));
         roll_back(shell, &old);
     }
     result.map(|()| removed)
-}
-
-/// Leaves the entries of an earlier release's Routes resource to the process. Without its state file,
-/// the resource's stop removes nothing.
-fn hand_over_routes(cib: &Cib, id: &str) -> std::io::Result<()> {
-    let state = Paths::from_env()
-        .agent_state()
-        .join(format!("systole-routes-{id}.state"));
-    let Some(resource) = cib
-        .section("resources")
-        .and_then(|it| it.find_id(id))
-        .filter(|_| state.exists())
-    else {
-        return Ok(());
-    };
-    let mut lines = String::new();
-    for (name, value) in resource
-        .descendants()
-        .filter_map(|it| it.get("name").zip(it.get("value")))
-    {
-        if matches!(name, "routes" | "rules") {
-            lines.extend(
-                value
-                    .split(", ")
-                    .map(|it| format!("{name} -{} {it}\n", if it.contains(':') { 6 } else { 4 })),
-            );
-        }
-    }
-    std::fs::write(run_dir(PID_FILE).join(id), lines)?;
-    std::fs::remove_file(state)
 }
 
 /// Reloads the pair process, or starts it in place of keepalived.
