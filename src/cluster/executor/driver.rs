@@ -227,17 +227,8 @@ const MAX_EVENTS_PER_STEP: usize = 32;
 /// responding to a vote request for that term. The executor checks the value before starting any
 /// operation. It therefore rejects a deposed coordinator's commands, even if the event that
 /// announces the new term arrives only after the election.
-pub fn start_with_term(
-    config: Config,
-    newest_term: Arc<AtomicU64>,
-) -> (Handle, mpsc::UnboundedReceiver<ExecutorOutput>) {
-    let registry_dir = config.run_dir.join("agents");
-    start_with_agent_registry(config, newest_term, registry_dir)
-}
-
-/// Like `start_with_term`, but also takes the directory in which running agents are registered.
-/// Every agent run writes to that directory, so it should be on a memory-backed file system.
-#[doc(hidden)]
+///
+/// Every agent run is registered in `registry_dir`, which should therefore be in memory.
 pub fn start_with_agent_registry(
     config: Config,
     newest_term: Arc<AtomicU64>,
@@ -249,9 +240,7 @@ pub fn start_with_agent_registry(
     let agent_env = Arc::new(config.place.clone());
     systole_host::in_process::enable();
     create_directories(&config);
-    // Also check `run_dir/agents`, where older releases register their running agents.
-    let killed = process::kill_leftovers(&config.run_dir.join("agents"))
-        + process::kill_leftovers(&registry_dir);
+    let killed = process::kill_leftovers(&registry_dir);
     let (local, steps) = (
         Arc::<LocalResourceTracker>::default(),
         Arc::<AtomicU64>::default(),
@@ -313,11 +302,6 @@ pub fn start_with_agent_registry(
         },
         outbox,
     )
-}
-
-/// Starts an executor that learns of terms only from [`Event::TermSeen`] and from commands.
-pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<ExecutorOutput>) {
-    start_with_term(config, Arc::default())
 }
 
 fn create_directories(config: &Config) {

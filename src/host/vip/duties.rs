@@ -32,7 +32,7 @@ pub(super) const HELPER_ACTION: &str = "helper";
 pub(super) enum HelperScope {
     /// One helper for all addresses that the daemon starts itself.
     Node,
-    /// The same for lists, which a helper of an earlier release cannot read.
+    /// One helper for all lists that the daemon starts itself.
     Lists,
     /// A helper for this address alone. What an agent process spawns is killed with its resource.
     Address,
@@ -56,7 +56,7 @@ impl Duty {
     }
 }
 
-/// The content of a duty's file. A helper of an earlier release may read it.
+/// The content of a duty's file. After an upgrade, the helper of the last release reads it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct DutyRecord {
     pub(super) duty: Duty,
@@ -180,11 +180,6 @@ pub(super) fn withdraw_at(base: &Path, duty: Duty) {
             HelperDir::new(base, scope).file(base, duty),
         ));
     }
-    // The helpers of earlier releases exit when these files are gone.
-    drop(fs::remove_file(match duty {
-        Duty::Lease => base.with_added_extension("lease"),
-        Duty::Announce => base.to_owned(),
-    }));
 }
 
 /// Spawns this agent with a long-running action of connection draining.

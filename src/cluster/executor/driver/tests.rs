@@ -69,7 +69,8 @@ impl Fixture {
             guard,
             ready: None,
         };
-        let (handle, out) = start(config);
+        let (handle, out) =
+            start_with_agent_registry(config, Arc::default(), root.join("run/agents"));
         Self {
             dir,
             handle,

@@ -297,7 +297,7 @@ impl UnitAction<'_> {
         loop {
             tokio::time::sleep(JOB_POLL_INTERVAL).await;
             if unit.has_job().await? {
-                if !is_unblocked && drop_in::blocks_job(self.agent_env, manager, name).await? {
+                if !is_unblocked && drop_in::blocks_job(manager).await? {
                     drop_in::remove(self.agent_env, name);
                     manager.reload().await?;
                     is_unblocked = true;

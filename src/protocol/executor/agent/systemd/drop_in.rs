@@ -93,23 +93,8 @@ pub(super) async fn start_target(manager: &ManagerProxy<'static>) -> zbus::Resul
     }
 }
 
-/// Whether the drop-in makes the unit's job wait for the daemon to stop, which waits for the job.
-pub(super) async fn blocks_job(
-    agent_env: &AgentEnvironment,
-    manager: &ManagerProxy<'static>,
-    unit: &str,
-) -> zbus::Result<bool> {
+/// Whether a drop-in makes a unit's job wait for the daemon to stop, which waits for the job.
+pub(super) async fn blocks_job(manager: &ManagerProxy<'static>) -> zbus::Result<bool> {
     let target = manager.unit(TARGET).await?;
-    if target.active_state().await? == "active" && target.has_job().await? {
-        return Ok(true);
-    }
-    // Earlier releases order the unit directly before the daemon.
-    if fs::read_to_string(path(agent_env, unit)).is_ok_and(|old| old != text(unit)) {
-        for daemon in ["systole.service", "systole-remote.service"] {
-            if manager.unit(daemon).await?.active_state().await? == "deactivating" {
-                return Ok(true);
-            }
-        }
-    }
-    Ok(false)
+    Ok(target.active_state().await? == "active" && target.has_job().await?)
 }

@@ -396,7 +396,7 @@ async fn jobs_complete_during_shutdown() {
 }
 
 #[tokio::test]
-async fn only_the_drop_in_of_an_earlier_release_waits_for_the_daemon() {
+async fn drop_in_does_not_wait_for_a_restart_of_the_daemon() {
     let Some(fixture) = Fixture::new().await else {
         return;
     };
@@ -404,8 +404,6 @@ async fn only_the_drop_in_of_an_earlier_release_waits_for_the_daemon() {
     fixture.world.add_job("systole.service");
     assert_eq!(fixture.run("web", "start").await.1, 0);
     assert!(fixture.drop_in("web.service").is_some());
-    let file = fixture.dir.path().join("web.service.d/50-pacemaker.conf");
-    std::fs::write(file, "[Unit]\nBefore=systole.service\n").unwrap();
     assert_eq!(fixture.run("web", "stop").await.1, 0);
 }
 
