@@ -329,6 +329,7 @@ fn dispatch() -> ExitCode {
         vip::called_as,
         run_virtual_server_agent,
         systole_host::balance::director::called_as,
+        systole_host::keepalived::called_as,
         vrrp::called_as,
         cli::cmd::simulate::called_as,
         lab::dispatch,
@@ -392,7 +393,7 @@ fn dispatch() -> ExitCode {
                 .first()
                 .map(|n| n.to_string_lossy().into_owned())
                 .unwrap_or_default();
-            let known = systole_cluster::agents::ALL_NATIVE.join(", ");
+            let known = systole_cluster::agents::NATIVE.join(", ");
             eprintln!("systole agent: there is no agent `{name}`; built-in agents: {known}");
             ExitCode::from(5)
         }

@@ -120,6 +120,14 @@ pub fn wall_s() -> i64 {
     clock_gettime(ClockId::Realtime).tv_sec + WALL_CLOCK_OFFSET_S.load(Ordering::Relaxed)
 }
 
+/// Formats a time in the system's time zone, as `strftime` does.
+pub(crate) fn format_local(at_s: i64, format: &str) -> String {
+    let time = jiff::Timestamp::from_second(at_s).unwrap_or_default();
+    time.to_zoned(jiff::tz::TimeZone::system())
+        .strftime(format)
+        .to_string()
+}
+
 /// Returns the UTC offset in seconds at the given time, in the system time zone (or `TZ`).
 pub fn utc_offset_s(at_s: i64) -> i32 {
     jiff::Timestamp::from_second(at_s)

@@ -97,15 +97,10 @@ pub async fn run(spec: &ProcessSpec, stop: impl Future<Output = ()>) -> Option<P
         return None;
     }
     let (started, (response, responded)) = (Instant::now(), oneshot::channel());
-    let text = |text: &std::ffi::OsString| text.to_string_lossy().into_owned();
     let job = Job {
         kind,
-        action: text(spec.args.first()?),
-        env: spec
-            .env
-            .iter()
-            .map(|(name, value)| (text(name), text(value)))
-            .collect(),
+        action: spec.args.first()?.to_string_lossy().into_owned(),
+        env: env_of(spec),
         response,
     };
     let result = async {
@@ -139,6 +134,14 @@ pub async fn run(spec: &ProcessSpec, stop: impl Future<Output = ()>) -> Option<P
         stderr,
         run_ms: started.elapsed().as_millis() as u64,
     })
+}
+
+fn env_of(spec: &ProcessSpec) -> Env {
+    let text = |text: &std::ffi::OsString| text.to_string_lossy().into_owned();
+    let variables = spec.env.iter();
+    variables
+        .map(|(name, value)| (text(name), text(value)))
+        .collect()
 }
 
 /// False for an operator's own agent of the same name, and for an upgraded binary.

@@ -20,6 +20,8 @@ pub mod vip;
 #[doc(hidden)]
 pub mod pair_control;
 
+pub mod keepalived;
+
 pub mod vrrp;
 
 pub mod balance;

@@ -24,8 +24,6 @@ mod usage;
 pub use control_group::ControlGroup;
 #[doc(hidden)]
 pub use launcher::launch_if_called;
-#[doc(hidden)]
-pub use orphans::kill_marked_now;
 pub use orphans::{EnvMarker, kill_leftovers, kill_marked};
 pub use port_owner::describe_bind_error;
 pub use priority::set_realtime_priority;
@@ -471,6 +469,22 @@ fn spawn_in_own_group(program: &Path, args: &[&OsStr], silent: bool) -> io::Resu
     let child = command.spawn()?;
     let pid = child.id();
     reap_in_background(child).map(|()| pid)
+}
+
+/// Replaces this process with a program that reads `input`. Returns only if that fails.
+pub(crate) fn exec_with_input(program: &Path, args: &[&str], input: &[u8]) -> io::Error {
+    use std::os::unix::fs::FileExt as _;
+    let file = rustix::fs::memfd_create("input", rustix::fs::MemfdFlags::CLOEXEC);
+    let file = file.map(std::fs::File::from).map_err(io::Error::from);
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "only this module spawns processes"
+    )]
+    let mut command = std::process::Command::new(program);
+    match file.and_then(|it| it.write_all_at(input, 0).map(|()| it)) {
+        Ok(file) => command.args(args).stdin(file).exec(),
+        Err(error) => error,
+    }
 }
 
 /// Waits for the child on a thread of its own, so that it does not become a zombie.

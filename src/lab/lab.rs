@@ -226,7 +226,7 @@ impl Lab {
             with_lab_context("install programs", link(program, self.bin().join(name)))?;
         }
         let agents = self.ocf_root().join("resource.d");
-        for name in crate::agents::ALL_NATIVE {
+        for name in crate::agents::NATIVE {
             with_lab_context(
                 "install agents",
                 link(program, agents.join("systole").join(name)),

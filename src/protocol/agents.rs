@@ -6,32 +6,16 @@
 //!   DIR/fence/fence_hook ...      fence agents
 //!   DIR/fence/fence_sbd           symlink to this binary, used if Debian's is not installed
 //!   DIR/alert/alert_file ...      alert agents
+//!   DIR/alert/alert_mail          symlink to this binary
 //! ```
 
 use std::io;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-/// Resource agents: name and text.
-pub const OCF: [(&str, &str); 8] = [
+/// Resource agents that are scripts: name and text.
+pub const OCF: [(&str, &str); 11] = [
     ("Dummy", include_str!("../../agents/ocf/systole/Dummy")),
-    ("Routes", include_str!("../../agents/ocf/systole/Routes")),
-    (
-        "Stateful",
-        include_str!("../../agents/ocf/systole/Stateful"),
-    ),
-    ("check", include_str!("../../agents/ocf/systole/check")),
-    ("counter", include_str!("../../agents/ocf/systole/counter")),
-    ("notify", include_str!("../../agents/ocf/systole/notify")),
-    (
-        "portcheck",
-        include_str!("../../agents/ocf/systole/portcheck"),
-    ),
-    ("process", include_str!("../../agents/ocf/systole/process")),
-];
-
-/// More scripts. The length of [`OCF`] is part of the released interface.
-const MORE_SCRIPTS: [(&str, &str); 6] = [
     (
         "HealthCPU",
         include_str!("../../agents/ocf/systole/HealthCPU"),
@@ -45,21 +29,25 @@ const MORE_SCRIPTS: [(&str, &str); 6] = [
         include_str!("../../agents/ocf/systole/HealthSMART"),
     ),
     (
+        "Stateful",
+        include_str!("../../agents/ocf/systole/Stateful"),
+    ),
+    (
         "attribute",
         include_str!("../../agents/ocf/systole/attribute"),
     ),
+    ("counter", include_str!("../../agents/ocf/systole/counter")),
     (
         "hostconfig",
         include_str!("../../agents/ocf/systole/hostconfig"),
     ),
     ("ping", include_str!("../../agents/ocf/systole/ping")),
+    (
+        "portcheck",
+        include_str!("../../agents/ocf/systole/portcheck"),
+    ),
+    ("process", include_str!("../../agents/ocf/systole/process")),
 ];
-
-/// Returns all resource agents that are scripts: name and text.
-#[doc(hidden)]
-pub fn ocf_scripts() -> impl Iterator<Item = (&'static str, &'static str)> {
-    OCF.into_iter().chain(MORE_SCRIPTS)
-}
 
 /// Fence agents: name and text.
 pub const FENCE: [(&str, &str); 2] = [
@@ -67,10 +55,9 @@ pub const FENCE: [(&str, &str); 2] = [
     ("fence_pids", include_str!("../../agents/fence/fence_pids")),
 ];
 
-/// Alert agents: name and text.
-pub const ALERT: [(&str, &str); 4] = [
+/// Alert agents that are scripts: name and text.
+pub const ALERT: [(&str, &str); 3] = [
     ("alert_file", include_str!("../../agents/alert/alert_file")),
-    ("alert_mail", include_str!("../../agents/alert/alert_mail")),
     (
         "alert_notify",
         include_str!("../../agents/alert/alert_notify"),
@@ -82,25 +69,21 @@ pub const ALERT: [(&str, &str); 4] = [
 ];
 
 /// Resource agents built into this binary and invoked through a symlink.
-pub const NATIVE: [&str; 5] = [
-    "IPaddr2",
-    "VirtualServer",
-    "ethmonitor",
-    "linkmonitor",
-    "vrrp",
-];
-
-/// All such agents. The length of [`NATIVE`] is part of the released interface.
-#[doc(hidden)]
-pub const ALL_NATIVE: [&str; 7] = [
+pub const NATIVE: [&str; 10] = [
     "Addresses",
     "Director",
     "IPaddr2",
+    "Routes",
     "VirtualServer",
+    "check",
     "ethmonitor",
     "linkmonitor",
+    "notify",
     "vrrp",
 ];
+
+/// Alert agents built into this binary.
+pub const NATIVE_ALERT: [&str; 1] = ["alert_mail"];
 
 /// Fence agents built into this binary.
 pub const NATIVE_FENCE: [&str; 1] = ["fence_sbd"];
@@ -121,7 +104,7 @@ pub fn install(dir: &Path, program: &Path) -> Result<(), InstallError> {
     for dir in [&ocf, &fence, &alert] {
         std::fs::create_dir_all(dir).map_err(install_error_at(dir))?;
     }
-    for (name, text) in ocf_scripts() {
+    for (name, text) in OCF {
         write(&ocf.join(name), text)?;
     }
     for (name, text) in FENCE {
@@ -130,8 +113,11 @@ pub fn install(dir: &Path, program: &Path) -> Result<(), InstallError> {
     for (name, text) in ALERT {
         write(&alert.join(name), text)?;
     }
-    for name in ALL_NATIVE {
+    for name in NATIVE {
         link(&ocf.join(name), program)?;
+    }
+    for name in NATIVE_ALERT {
+        link(&alert.join(name), program)?;
     }
     for name in NATIVE_FENCE {
         link(&fence.join(name), program)?;
@@ -174,6 +160,10 @@ mod tests {
     #[test]
     fn installed_agents_have_valid_metadata() {
         let dir = tempfile::tempdir().expect("temporary directory");
+        // The last release installed a script there.
+        let check = dir.path().join("ocf/systole/check");
+        std::fs::create_dir_all(dir.path().join("ocf/systole")).expect("writable");
+        std::fs::write(&check, "#!/bin/sh\n").expect("writable");
         install(dir.path(), Path::new("/bin/true")).expect("writable");
         install(dir.path(), Path::new("/bin/true")).expect("installation is idempotent");
         for (name, text) in OCF.into_iter().chain(FENCE) {
@@ -208,7 +198,7 @@ mod tests {
             }
             assert!(!text.contains("[["), "{name} must use only POSIX sh syntax");
         }
-        let link = std::fs::read_link(dir.path().join("ocf/systole/IPaddr2")).expect("a link");
+        let link = std::fs::read_link(check).expect("a link");
         assert_eq!(link, Path::new("/bin/true"));
     }
 }

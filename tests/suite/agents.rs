@@ -654,5 +654,5 @@ fn packages_link_every_built_in_agent() {
         .expect("a line that links agents")
         .trim_end_matches("; do");
     let linked: Vec<&str> = line.split_whitespace().collect();
-    assert_eq!(linked, systole_cluster::agents::ALL_NATIVE);
+    assert_eq!(linked, systole_cluster::agents::NATIVE);
 }

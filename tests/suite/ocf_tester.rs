@@ -48,9 +48,11 @@ fn all_own_agents_pass_ocf_tester() {
 
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let port = listener.local_addr().expect("bound").port();
-    let ours = systole_cluster::agents::ocf_scripts().map(|(name, _)| name);
+    let ours = systole_cluster::agents::OCF
+        .into_iter()
+        .map(|(name, _)| name);
     let mut failed = Vec::new();
-    for agent in ours.chain(systole_cluster::agents::ALL_NATIVE) {
+    for agent in ours.chain(systole_cluster::agents::NATIVE) {
         let parameters = match agent {
             "Dummy" | "Stateful" | "HealthCPU" | "HealthIOWait" | "attribute" => Vec::new(),
             "HealthSMART" => vec![format!("smartctl={}/smartctl", place.display())],

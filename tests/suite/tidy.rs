@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 43] = [
+const ORDER: [&str; 44] = [
     "seeded",
     "terms",
     "xml",
@@ -26,6 +26,7 @@ const ORDER: [&str; 43] = [
     "vip",
     "pair_control",
     "balance",
+    "keepalived",
     "vrrp",
     "pair",
     "in_process",

@@ -388,8 +388,8 @@ fn check_references(
     // The daemon installs the built-in alert agents at startup.
     let own = agent_search_paths().own_agents.join("alert");
     let is_builtin = |path: &Path| {
-        let mut names = agents::ALERT.iter().map(|(name, _)| own.join(name));
-        names.any(|known| known == path)
+        let scripts = agents::ALERT.into_iter().map(|(name, _)| name);
+        (scripts.chain(agents::NATIVE_ALERT)).any(|name| own.join(name) == path)
     };
     for alert in section("alerts") {
         let path = alert.get("path").unwrap_or_default();
@@ -682,8 +682,8 @@ impl AgentMetadataCache {
         }
         let mut all = names(root.join(provider));
         if provider == "systole" {
-            all.extend(agents::ocf_scripts().map(|(name, _)| name.to_owned()));
-            all.extend(agents::ALL_NATIVE.iter().map(|name| (*name).to_owned()));
+            all.extend(agents::OCF.into_iter().map(|(name, _)| name.to_owned()));
+            all.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
         }
         closest_match(&agent.kind, all.iter().map(String::as_str))
             .map(|kind| format!("ocf:{provider}:{kind}"))
@@ -697,7 +697,7 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
         Some("systole" | "heartbeat" | "pacemaker")
     );
     let kind = agent.kind.as_str();
-    if is_builtin_provider && agents::ALL_NATIVE.contains(&kind) {
+    if is_builtin_provider && agents::NATIVE.contains(&kind) {
         let required = |name: &&str| Parameter {
             required: true,
             ..Parameter::named(name)
@@ -708,6 +708,8 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
             "VirtualServer" => &["address", "config"],
             "Addresses" => &["addresses"],
             "Director" => &["servers"],
+            "check" => &["command"],
+            "notify" | "Routes" => &[],
             _ => &["ip"],
         };
         return Some(MetadataLookup::Found(
@@ -718,7 +720,7 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
             false,
         ));
     }
-    let shell = is_builtin_provider && agents::ocf_scripts().any(|(name, _)| name == kind);
+    let shell = is_builtin_provider && agents::OCF.into_iter().any(|(name, _)| name == kind);
     let fence = agent.is_fencing()
         && (agents::FENCE.iter().any(|(name, _)| *name == kind)
             || agents::NATIVE_FENCE.contains(&kind)

@@ -202,8 +202,8 @@ fn ocf_agents(provider: &str) -> BTreeSet<String> {
     let mut names: BTreeSet<String> = dirs.flat_map(|dir| list_executables(&dir)).collect();
     if provider == BUILTIN_PROVIDER {
         // Built-in agents are part of this binary, even if they are not installed on disk.
-        names.extend(agents::ocf_scripts().map(|(name, _)| name.to_owned()));
-        names.extend(agents::ALL_NATIVE.iter().map(|name| (*name).to_owned()));
+        names.extend(agents::OCF.into_iter().map(|(name, _)| name.to_owned()));
+        names.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
     }
     names
 }

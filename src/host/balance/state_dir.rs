@@ -46,9 +46,7 @@ impl StateDir {
         if !namespace.is_empty() {
             ocf::namespace(namespace)?;
         }
-        let state = env
-            .get("HA_RSCTMP")
-            .map_or("/run/resource-agents", |dir| dir);
+        let state = ocf::state_dir(env);
         let name = match namespace {
             "" => "systole-VirtualServer".to_owned(),
             name => format!("systole-VirtualServer@{name}"),
@@ -61,7 +59,7 @@ impl StateDir {
         });
         Ok(Self {
             env: shared,
-            dir: Path::new(state).join(name),
+            dir: state.join(name),
             namespace: namespace.to_owned(),
         })
     }

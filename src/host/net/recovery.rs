@@ -13,7 +13,7 @@
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::events::LinkEvents;
@@ -50,9 +50,7 @@ impl<'e> LinkRecovery<'e> {
     }
 
     fn state_file(&self, extension: &str) -> PathBuf {
-        let state = self.env.get("HA_RSCTMP");
-        let state = Path::new(state.map_or("/run/resource-agents", String::as_str));
-        state.join(format!(
+        ocf::state_dir(self.env).join(format!(
             "systole-{}/{}.{extension}",
             self.agent,
             self.instance()

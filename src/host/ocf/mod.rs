@@ -14,6 +14,7 @@ use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use nix::sched::CloneFlags;
 use serde::{Deserialize, Serialize};
@@ -22,10 +23,15 @@ use crate::terms::OcfExit;
 
 pub(crate) mod attributes;
 mod metadata;
+mod resource;
 mod tool;
 
 pub use metadata::{OcfMetadata, Parameter, parameter};
-pub(crate) use tool::run_tool;
+pub(crate) use resource::{
+    action_timeout, check_attribute_name, instance, is_enabled, is_recurring, param, remove_state,
+    resource, state_dir, write_state,
+};
+pub(crate) use tool::{run_tool, run_tool_within};
 
 /// The environment of an action.
 pub type Env = BTreeMap<String, String>;
@@ -51,6 +57,11 @@ impl OcfError {
     /// Creates a generic error (`OCF_ERR_GENERIC`).
     pub fn error(reason: impl Into<String>) -> Self {
         Self::new(OcfExit::ERROR, reason)
+    }
+
+    /// Creates the result of a monitor that finds the resource stopped.
+    pub(crate) fn not_running() -> Self {
+        Self::new(OcfExit::NOT_RUNNING, "")
     }
 
     /// Creates an error for parameters that are invalid on every node (`OCF_ERR_CONFIGURED`).
@@ -79,6 +90,30 @@ pub fn main(
 ) -> u8 {
     let action = rest.first().map_or("usage", String::as_str);
     run_action(agent, action, &env(), run)
+}
+
+/// Like [`main`], for asynchronous actions.
+pub(crate) fn main_async(
+    agent: &OcfMetadata,
+    rest: &[String],
+    run: impl AsyncFnOnce(&str, &Env) -> Result<(), OcfError>,
+) -> u8 {
+    main(agent, rest, |action, env| {
+        block_on(run(action, env))?.map(|()| OcfExit::OK)
+    })
+}
+
+/// Runs a future on this thread.
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> Result<T, OcfError> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let runtime =
+        runtime.map_err(|e| OcfError::error(format!("failed to start a runtime: {e}")))?;
+    let output = runtime.block_on(future);
+    // A name lookup that has timed out must not delay the exit.
+    runtime.shutdown_background();
+    Ok(output)
 }
 
 /// Like [`main`], but the caller passes in the action and the environment.
@@ -246,7 +281,12 @@ pub fn detach_session() {
 
 /// Whether this node is leaving the cluster, according to its `shutdown` attribute.
 pub(crate) async fn is_node_shutting_down(env: &Env) -> bool {
-    let words = [
+    is_node_shutting_down_within(env, Duration::from_secs(2)).await
+}
+
+/// Like [`is_node_shutting_down`]; false if the daemon does not respond within `limit`.
+pub(crate) async fn is_node_shutting_down_within(env: &Env, limit: Duration) -> bool {
+    let mut words = vec![
         "--name",
         "shutdown",
         "--lifetime",
@@ -254,24 +294,29 @@ pub(crate) async fn is_node_shutting_down(env: &Env) -> bool {
         "--query",
         "--quiet",
     ];
-    let output = tokio::time::timeout(
-        std::time::Duration::from_secs(2),
-        run_tool(env, "crm_attribute", &words),
-    )
-    .await;
-    output
-        .ok()
-        .flatten()
-        .is_some_and(|it| !["", "0"].contains(&it.stdout.text().trim()))
+    words.extend(
+        param(env, "CRM_meta_on_node")
+            .into_iter()
+            .flat_map(|it| ["--node", it]),
+    );
+    let output = run_tool_within(env, "crm_attribute", &words, limit).await;
+    output.is_some_and(|it| !["", "0"].contains(&it.stdout.text().trim()))
 }
 
 /// Sends a notice to syslog. Without a syslog socket, or if it is full, the message is discarded.
 pub(crate) fn syslog(facility: u8, tag: &str, text: &str) {
-    let line = format!(
-        "<{}>{tag}[{}]: {text}",
-        facility << 3 | 5,
-        std::process::id()
-    );
+    const NOTICE: u8 = 5;
+    send_to_syslog(facility << 3 | NOTICE, tag, text);
+}
+
+/// Like [`syslog`], for a failure that does not fail an agent's action.
+pub(crate) fn syslog_warning(text: &str) {
+    const DAEMON_WARNING: u8 = 3 << 3 | 4;
+    send_to_syslog(DAEMON_WARNING, "systole", text);
+}
+
+fn send_to_syslog(priority: u8, tag: &str, text: &str) {
+    let line = format!("<{priority}>{tag}[{}]: {text}", std::process::id());
     if let Ok(socket) = std::os::unix::net::UnixDatagram::unbound()
         && socket.set_nonblocking(true).is_ok()
     {

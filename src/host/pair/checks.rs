@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::config::Check;
 use super::log::log;
+use crate::keepalived::streak::{Streak, Thresholds};
 use crate::net::events::LinkEvents;
 use crate::net::link::RouteNetlink;
 
@@ -104,7 +105,7 @@ impl Task {
                 if init_fail {
                     self.report(self.value.unwrap_or(0));
                 }
-                let (script, mut streak) = (command.script(), 0);
+                let (script, mut streak) = (command.script(), Streak::default());
                 while self.is_wanted() {
                     let next = Instant::now() + interval;
                     let before = std::mem::replace(
@@ -122,23 +123,15 @@ impl Task {
                         sleep_until(next).await;
                         continue;
                     }
-                    let (value, needed) = if self.reason.is_none() {
-                        (1, rise)
-                    } else {
-                        (0, fall)
-                    };
-                    streak = if self.value == Some(value) {
-                        0
-                    } else {
-                        streak + 1
-                    };
-                    if self.value.is_none() || streak >= needed {
+                    let is_good = self.reason.is_none();
+                    let counts = streak.record(is_good, Thresholds { rise, fall });
+                    let value = i64::from(is_good);
+                    if self.value.is_none_or(|old| counts && old != value) {
                         let result = self
                             .reason
                             .as_ref()
                             .map_or("succeeded".into(), |it| format!("failed ({it})"));
                         log(&format!("VRRP_Script({name}) {result}"));
-                        streak = 0;
                         self.report(value);
                     }
                     sleep_until(next).await;

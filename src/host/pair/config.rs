@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+pub use crate::keepalived::routes::Entry;
 use crate::ocf::Env;
 use crate::process::script::Script;
 
@@ -68,15 +69,6 @@ pub struct Server {
     pub params: Env,
     /// Whether mail is sent.
     pub mails: bool,
-}
-
-/// An address, a route or a rule.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Entry {
-    /// The object of `ip`: `address`, `route` or `rule`.
-    pub object: &'static str,
-    /// The arguments of `ip OBJECT add`.
-    pub words: String,
 }
 
 /// A command line.

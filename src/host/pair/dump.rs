@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use serde_json::json;
 
 use super::instances::Running;
-use super::log::{format_time, log};
+use super::log::log;
 use crate::vrrp::embedded::Counters;
 
 /// A file that a signal requests.
@@ -107,7 +107,7 @@ fn data(name: &str, it: &Running) -> String {
             Some(format!(
                 "{} ({})",
                 status.since_s,
-                format_time(status.since_s, "%a %b %e %T %Y")
+                crate::clock::format_local(status.since_s, "%a %b %e %T %Y")
             )),
         ),
         ("Interface", Some(config.param("interface").into())),

@@ -11,7 +11,8 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::dump::Dump;
-use super::{mail, notifier};
+use super::notifier;
+use crate::keepalived::mail;
 use crate::net::events::LinkEvents;
 use crate::pair_control::Request;
 

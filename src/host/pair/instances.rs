@@ -14,8 +14,9 @@ use super::peers::Peers;
 use super::routes::{self, Routes};
 
 use crate::clock::{Mono, wall_s};
+use crate::keepalived::notify::NotifyEvent;
 use crate::ocf::{Env, action_env};
-use crate::vrrp::embedded::{self, Elections, NotifyEvent, Report, SpeakerHandle};
+use crate::vrrp::embedded::{self, Elections, Report, SpeakerHandle};
 use crate::vrrp::status::SpeakerState;
 
 /// The pause before a speaker that has failed is started again.
@@ -180,13 +181,6 @@ impl Instances {
         if !is_master {
             // A process that was killed has left its routes.
             routes::remove(&it.routes).await;
-        }
-        let state = self.dir.join(format!("{}-routes", it.id));
-        if let Ok(text) = std::fs::read_to_string(&state) {
-            self.set_routes(config).await;
-            routes::remove_inherited(&text).await;
-            self.routes.restore().await;
-            let _ = std::fs::remove_file(state);
         }
     }
 

@@ -33,14 +33,7 @@ pub fn log(text: &str) {
         let _ = writeln!(
             std::io::stderr(),
             "{}: {text}",
-            format_time(crate::clock::wall_s(), "%a %b %e %T %Y")
+            crate::clock::format_local(crate::clock::wall_s(), "%a %b %e %T %Y")
         );
     }
-}
-
-pub(super) fn format_time(at_s: i64, format: &str) -> String {
-    let time = jiff::Timestamp::from_second(at_s).unwrap_or_default();
-    time.to_zoned(jiff::tz::TimeZone::system())
-        .strftime(format)
-        .to_string()
 }

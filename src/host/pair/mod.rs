@@ -11,7 +11,6 @@ pub mod config;
 mod log;
 
 mod checks;
-mod mail;
 mod notifier;
 mod overrides;
 mod peers;

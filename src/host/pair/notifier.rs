@@ -5,16 +5,16 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use nix::sys::stat::Mode;
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use super::config::{Command, Config, Mail, Notifications};
 use super::log::log;
-use super::mail;
+use crate::keepalived::mail::{Message, Relay, state_subject};
+use crate::keepalived::notify::{NotifyConfig, NotifyEvent};
+use crate::process::fifo;
 use crate::process::script::ScriptQueue;
-use crate::vrrp::embedded::{NotifyConfig, NotifyEvent};
 
 /// How long the process waits at its end for mail and for the readers of FIFOs.
 const EXIT_WAIT: Duration = Duration::from_secs(2);
@@ -43,9 +43,7 @@ pub(super) struct Notifier {
 
 /// Opens a FIFO for reading and writing, creating it if needed.
 pub(super) fn open_fifo(path: &Path, owner: Option<(u32, u32)>) -> io::Result<pipe::Receiver> {
-    if nix::unistd::mkfifo(path, Mode::S_IRUSR | Mode::S_IWUSR).is_ok() {
-        std::os::unix::fs::lchown(path, owner.map(|it| it.0), owner.map(|it| it.1))?;
-    }
+    fifo::create(path, owner)?;
     pipe::OpenOptions::new()
         .read_write(true)
         .open_receiver(path)
@@ -133,7 +131,7 @@ impl Notifier {
             _ if !whom.mails => {}
             NotifyEvent::Lower => {}
             NotifyEvent::Stop => self.mail(format!("VRRP {kind} {name} - Stopping")),
-            _ => self.mail(format!("VRRP {kind} {name} - Entering {state} state")),
+            _ => self.mail(state_subject(&format!("VRRP {kind} {name}"), state)),
         }
         match NotifyConfig::parse(|name| whom.params.get(name).map(String::as_str)) {
             Ok(scripts) => {
@@ -150,7 +148,7 @@ impl Notifier {
     pub(super) fn mail(&mut self, subject: String) {
         while self.tasks.try_join_next().is_some() {}
         if let Some(mail) = &self.mail {
-            self.tasks.spawn(mail::send(mail.clone(), subject));
+            self.tasks.spawn(send_mail(mail.clone(), subject));
         }
     }
 
@@ -161,5 +159,25 @@ impl Notifier {
             queue.finish().await;
         }
         let _ = tokio::time::timeout(EXIT_WAIT, std::mem::take(&mut self.tasks).join_all()).await;
+    }
+}
+
+async fn send_mail(mail: Mail, subject: String) {
+    let relay = Relay {
+        server: &mail.server,
+        helo: &mail.helo,
+        timeout: mail.timeout,
+    };
+    let message = Message {
+        from: &mail.from,
+        to: &mail.to,
+        subject: &format!("[{}] {subject}", mail.router_id),
+        body: &subject,
+    };
+    if let Err(error) = relay.send(&message).await {
+        log(&format!(
+            "failed to send mail through {}: {error}",
+            mail.server
+        ));
     }
 }

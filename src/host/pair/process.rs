@@ -24,11 +24,11 @@ use super::overrides::Overrides;
 use super::servers::{self, Servers};
 use super::status::Publisher;
 use crate::clock::Mono;
+use crate::keepalived::notify::NotifyEvent;
 use crate::ocf::{self, Env};
 use crate::pair_control::{Request, Response, STORED_SUSPENDED, SUSPENDED, run_dir};
 use crate::process::script::search_path;
 use crate::process::{self, ProcessExit, ProcessSpec};
-use crate::vrrp::embedded::NotifyEvent;
 
 /// The interval of reports to peers, and of retries.
 const TICK: Duration = Duration::from_secs(2);

@@ -1,18 +1,21 @@
-//! Lends the script runner to the shell agents `check` and `notify`, as `systole run-script`.
+//! The commands of the agents `check` and `notify`, and `systole run-script`, which runs one and
+//! enforces its time limit even if the agent is killed first.
 //!
 //! Everything is passed in the environment, because `pgrep -f` would find it among the arguments.
+//! The agents of the last release call it too, until an upgraded node's daemon has replaced them.
 
 use std::io::Write as _;
 use std::time::Duration;
 
 use super::script::{self, Output};
-use super::{ProcessExit, ProcessSpec, nss};
+use super::{ProcessExit, ProcessOutput, ProcessSpec, nss};
 
 /// The command line. It is also the prefix of the other variables.
 const VARIABLE: &str = "SYSTOLE_SCRIPT";
-/// The exit statuses of timeout(1), which the agents expect.
-const TIMED_OUT: i32 = 124;
-const NOT_RUN: u8 = 126;
+const COMMAND: &str = "run-script";
+/// The exit statuses of timeout(1).
+pub(crate) const TIMED_OUT: i32 = 124;
+pub(crate) const NOT_RUN: u8 = 126;
 
 /// Returns the command for an agent's parameters. Unlike in keepalived.conf, a backslash escapes,
 /// and the user keeps its supplementary groups.
@@ -39,9 +42,30 @@ pub(crate) fn shell_status(exit: &ProcessExit) -> Option<i32> {
     }
 }
 
+/// Runs a command line through `systole run-script`. A `limit` of zero is none.
+pub(crate) async fn run_apart(
+    line: &str,
+    user: Option<&str>,
+    limit: Duration,
+    output: Output<'_>,
+) -> ProcessOutput {
+    let mut spec = ProcessSpec::new("/proc/self/exe").arg(COMMAND);
+    (spec.called, spec.env) = (Some("systole".into()), std::env::vars_os().collect());
+    let file = match output {
+        Output::File(path) => path,
+        Output::Captured => "",
+    };
+    let spec = spec
+        .env(VARIABLE, line)
+        .env(format!("{VARIABLE}_USER"), user.unwrap_or_default())
+        .env(format!("{VARIABLE}_LIMIT"), limit.as_secs_f64().to_string())
+        .env(format!("{VARIABLE}_OUTPUT"), file);
+    super::run(spec, std::future::pending()).await
+}
+
 /// Runs an agent's command if the arguments ask for that, and returns its exit status.
 pub fn called_as(args: &[String]) -> Option<u8> {
-    args.get(1).filter(|it| *it == "run-script")?;
+    args.get(1).filter(|it| *it == COMMAND)?;
     Some(run(&std::env::var(VARIABLE).ok()?).unwrap_or(NOT_RUN))
 }
 

@@ -80,26 +80,8 @@ pub struct EnvMarker<'a> {
     pub each: (&'a str, Vec<&'a str>),
 }
 
-/// A condition on the environment of a process. This is a trait because the released library API
-/// accepts either a list of variables or an [`EnvMarker`].
-pub trait Marks {
+impl EnvMarker<'_> {
     /// Whether a `/proc/PID/environ` content matches.
-    fn has(&self, environ: &[u8]) -> bool;
-}
-
-/// Matches a process that has all of these variables, with these values.
-impl<'a, T: AsRef<[(&'a str, &'a str)]> + ?Sized> Marks for T {
-    fn has(&self, environ: &[u8]) -> bool {
-        self.as_ref().iter().all(|(name, value)| {
-            let mark = format!("{name}={value}");
-            environ
-                .split(|byte| *byte == 0)
-                .any(|var| var == mark.as_bytes())
-        })
-    }
-}
-
-impl Marks for EnvMarker<'_> {
     fn has(&self, environ: &[u8]) -> bool {
         let mut vars = environ.split(|byte| *byte == 0);
         let all = format!("{}={}", self.all.0, self.all.1);
@@ -114,7 +96,7 @@ impl Marks for EnvMarker<'_> {
 /// Kills matching processes until none is found, and returns how many were killed. Use this for
 /// processes that are not in a control group. Reads the environment of every process on the host
 /// and waits 10 ms between scans, at most half a second in total.
-pub fn kill_marked(marker: &(impl Marks + ?Sized)) -> usize {
+pub fn kill_marked(marker: &EnvMarker<'_>) -> usize {
     let (mut killed, mut empty_scans) = (BTreeSet::new(), 0);
     // Scan repeatedly: a process shows no environment during exec, and it may fork during a scan.
     for _ in 0..MAX_SCANS {
@@ -130,7 +112,7 @@ pub fn kill_marked(marker: &(impl Marks + ?Sized)) -> usize {
 }
 
 /// Scans once and returns the killed PIDs.
-pub fn kill_marked_now(marker: &(impl Marks + ?Sized)) -> Vec<i32> {
+fn kill_marked_now(marker: &EnvMarker<'_>) -> Vec<i32> {
     let mut killed = Vec::new();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
         let Some(pid) = entry

@@ -13,7 +13,7 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 /// Time from SIGTERM to SIGKILL.
 pub(crate) const GRACE: Duration = Duration::from_secs(1);
 /// How long a notify script holds up the next one.
-const HEAD_START: Duration = Duration::from_secs(2);
+pub(crate) const HEAD_START: Duration = Duration::from_secs(2);
 const QUEUE_CAPACITY: usize = 1024;
 
 /// Returns the directories in which programs are searched.
@@ -109,7 +109,7 @@ impl Script {
         let mut spec = ProcessSpec::new("");
         // An agent's variables hold passwords, and mark a process as part of its resource.
         let is_private = |name: &str| {
-            ["OCF_", "NOTIFY_SOCKET", "SYSTOLE_PAIR_"]
+            ["OCF_", "NOTIFY_SOCKET", "SYSTOLE_PAIR_", "SYSTOLE_NOTIFY_"]
                 .iter()
                 .any(|it| name.starts_with(it))
         };
@@ -138,6 +138,16 @@ impl Script {
             status => Err(format!("exit status {status}")),
         }
     }
+
+    /// Runs a notify script, which has no time limit. A failure goes to `log`.
+    pub(crate) async fn run_notify(self, log: fn(&str)) {
+        if let Err(why) = self.run(None).await {
+            log(&format!(
+                "notify script '{}' failed: {why}",
+                self.words.join(" ")
+            ));
+        }
+    }
 }
 
 /// Starts notify scripts in order. They have no time limit; a slow one runs beside the next.
@@ -156,14 +166,7 @@ impl ScriptQueue {
         let task = tokio::spawn(async move {
             let _permit = permit.await;
             while let Some(script) = queued.recv().await {
-                let run = tokio::spawn(async move {
-                    if let Err(why) = script.run(None).await {
-                        log(&format!(
-                            "notify script '{}' failed: {why}",
-                            script.words.join(" ")
-                        ));
-                    }
-                });
+                let run = tokio::spawn(script.run_notify(log));
                 let _ = tokio::time::timeout(HEAD_START, run).await;
             }
         });

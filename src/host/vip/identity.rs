@@ -8,14 +8,13 @@ use std::path::PathBuf;
 
 use super::param::{self, VipParams};
 use super::{loss, state_files};
-use crate::ocf::Env;
+use crate::ocf::{self, Env};
 
 /// The parameters that a stop needs.
 const RECORDED: [&str; 5] = ["ip", "nic", "network_namespace", "lvs_support", "drain"];
 
 fn path(env: &Env) -> Option<PathBuf> {
-    let state = env.get("HA_RSCTMP");
-    let state = state.map_or("/run/resource-agents", String::as_str);
+    let state = ocf::state_dir(env).display();
     let name = loss::resource_name(env)?;
     Some(format!("{state}/systole-IPaddr2/started/{name}").into())
 }
@@ -42,7 +41,7 @@ pub(super) fn forget(env: &Env) {
 pub(super) fn find(env: &Env) -> Option<VipParams> {
     let parse = |env: &Env| param::parse_params(env, true).ok();
     let recorded = || parse(&serde_json::from_slice(&fs::read(path(env)?).ok()?).ok()?);
-    // Earlier releases keep no record.
+    // The record may be missing.
     let without_prefix = || {
         let mut env = env.clone();
         let ip = env.get_mut("OCF_RESKEY_ip")?;

@@ -95,12 +95,7 @@ fn parse_params(env: &Env) -> Result<LinkParams<'_>, OcfError> {
     })?;
     let attribute =
         param(env, "attribute").map_or_else(|| format!("carrier-{interface}"), str::to_owned);
-    let is_valid = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
-    if attribute.starts_with('-') || !attribute.chars().all(is_valid) {
-        return Err(OcfError::config(format!(
-            "parameter attribute: '{attribute}' is not a valid name; use letters, digits, _, . and -"
-        )));
-    }
+    ocf::check_attribute_name("attribute", &attribute)?;
     Ok(LinkParams {
         interface,
         attribute,
@@ -142,10 +137,8 @@ pub(crate) fn monitor(env: &Env) -> OcfExit {
 
 /// Returns the file that the watcher keeps locked. It contains the watcher's process id.
 fn lock_path(env: &Env) -> PathBuf {
-    let state = env.get("HA_RSCTMP");
-    let state = state.map_or("/run/resource-agents", String::as_str);
     let name = loss::resource_name(env).unwrap_or("default");
-    Path::new(state).join("systole-linkmonitor").join(name)
+    ocf::state_dir(env).join("systole-linkmonitor").join(name)
 }
 
 fn is_locked(path: &Path) -> bool {

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use super::param::VipParams;
 use super::state_files;
 use crate::net::link::{self, RouteNetlink};
-use crate::ocf::Env;
+use crate::ocf::{self, Env};
 
 /// Returns the name of the resource, without a clone instance number.
 pub(super) fn resource_name(env: &Env) -> Option<&str> {
@@ -18,8 +18,7 @@ pub(super) fn resource_name(env: &Env) -> Option<&str> {
 
 /// Returns the directory of the records for this action's network namespace.
 fn directory(env: &Env) -> PathBuf {
-    let state = env.get("HA_RSCTMP");
-    let state = state.map_or("/run/resource-agents", String::as_str);
+    let state = ocf::state_dir(env).display();
     let namespace = env.get("OCF_RESKEY_network_namespace");
     let namespace = namespace.map_or("", |name| name.trim());
     PathBuf::from(format!("{state}/systole-IPaddr2/watched@{namespace}"))

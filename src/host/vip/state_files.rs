@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::param::VipParams;
-use crate::ocf::Env;
+use crate::ocf::{self, Env};
 
 /// Creates the private directory of a state file.
 pub(super) fn create_parent(path: &Path) -> io::Result<()> {
@@ -16,17 +16,14 @@ pub(super) fn create_parent(path: &Path) -> io::Result<()> {
 
 /// Like [`base_path`], for a list of addresses.
 pub(super) fn list_path(env: &Env) -> PathBuf {
-    let state = env.get("HA_RSCTMP").map_or("/run/resource-agents", |it| it);
+    let state = ocf::state_dir(env).display();
     let instance = env.get("OCF_RESOURCE_INSTANCE").map_or("default", |it| it);
     format!("{state}/systole-IPaddr2/list-{instance}").into()
 }
 
 /// Returns the path from which the names of an address's state files derive.
 pub(super) fn base_path(env: &Env, param: &VipParams) -> Option<PathBuf> {
-    let state = match env.get("HA_RSCTMP") {
-        Some(dir) => PathBuf::from(dir),
-        None => PathBuf::from("/run/resource-agents"),
-    };
+    let state = ocf::state_dir(env);
     let mut name = param.address.ip.to_string();
     if let (true, Some(nic)) = (param.address.is_link_local(), &param.address.nic) {
         name = format!("{name}%{nic}");

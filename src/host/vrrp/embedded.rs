@@ -7,10 +7,10 @@ use tokio::task::{LocalSet, spawn_local};
 
 pub(crate) use super::control::Counters;
 use super::control::{self, PendingRequest, SpeakerRequest, SpeakerResponse};
-pub(crate) use super::notify::{NotifyConfig, NotifyEvent};
 use super::param::{self, VrrpParams};
 use super::speaker::{self, Speaker, SpeakerOwner};
 use super::status::SpeakerState;
+use crate::keepalived::notify::NotifyEvent;
 use crate::ocf::Env;
 
 /// What a speaker tells the process.

@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use super::machine::Settings;
-use super::notify::NotifyConfig;
 use super::packet::{Auth, Checksum, GROUP_V4, GROUP_V6, Version};
 use super::validate::ExpectedAdvert;
+use crate::keepalived::notify::NotifyConfig;
 use crate::ocf::{self, Env, OcfError};
 
 fn param_error(parameter: &str, reason: impl std::fmt::Display) -> OcfError {

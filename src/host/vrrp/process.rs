@@ -8,11 +8,12 @@ use tokio::sync::{oneshot, watch};
 use super::attribute;
 use super::control::{self, SpeakerRequest};
 use super::daemon_contact::DaemonContact;
-use super::notify::{self, NotifyEvent};
 use super::param::VrrpParams;
+use super::script_queue;
 use super::speaker::{self, Speaker, SpeakerOwner};
 use super::status::SpeakerState;
 use crate::clock::boot_us;
+use crate::keepalived::notify::NotifyEvent;
 use crate::ocf::{self, Env};
 use crate::process::script::ScriptQueue;
 
@@ -50,7 +51,7 @@ impl SpeakerOwner for Resource<'_> {
 pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
     let (name, daemon) = (control::resource_name(env), DaemonContact::new(boot_us()));
     let attribute = attribute::spawn_publisher(env, daemon.clone())?;
-    let scripts = notify::start_queue(env, log)?;
+    let scripts = script_queue::start_queue(env, log)?;
     // Raise the priority only now, so that the helper threads and their tools do not inherit it.
     speaker::prioritize_thread(log);
     let (sender, mut requests) = control::channel();

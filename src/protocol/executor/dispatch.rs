@@ -1,6 +1,5 @@
 //! Chooses whether an action runs inside the daemon or as a process.
 
-use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -26,7 +25,7 @@ pub(super) async fn run(
     stop: impl Future<Output = ()>,
 ) -> ProcessOutput {
     if let Some(attributes) = attributes
-        && is_bundled_check(&spec.program)
+        && in_process::check::is_agent(&spec.program)
     {
         let read = |name| attributes.0(name);
         return Box::pin(in_process::check::run(spec, read, stop)).await;
@@ -36,11 +35,4 @@ pub(super) async fn run(
         Some(output) => output,
         None => process::run_action(spec, stop).await,
     }
-}
-
-/// False for an edited or upgraded script, whose state file may differ.
-fn is_bundled_check(program: &Path) -> bool {
-    program.ends_with("systole/check")
-        && std::fs::read_to_string(program)
-            .is_ok_and(|text| crate::agents::OCF.contains(&("check", &text)))
 }

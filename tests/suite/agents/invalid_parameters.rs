@@ -90,8 +90,10 @@ async fn probe(lab: &Lab, agent: &str, params: Params<'_>, rc: i32) {
 
 #[test]
 fn only_start_and_validation_fail() {
-    let scripts = systole_cluster::agents::ocf_scripts().map(|(name, _)| name);
-    for name in scripts.chain(systole_cluster::agents::ALL_NATIVE) {
+    let scripts = systole_cluster::agents::OCF
+        .into_iter()
+        .map(|(name, _)| name);
+    for name in scripts.chain(systole_cluster::agents::NATIVE) {
         assert!(MISTAKES.iter().any(|it| it.0 == name), "add {name}");
     }
     in_namespaces(async |lab: Lab| {

@@ -236,9 +236,6 @@ fn mail_server(listener: TcpListener) -> std::sync::mpsc::Receiver<String> {
 
 #[tokio::test]
 async fn mail_is_sent_over_smtp_in_keepalived_format() {
-    if !installed("/usr/bin/curl") {
-        return;
-    }
     let lab = Lab::new();
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let server = listener.local_addr().expect("bound").to_string();
@@ -336,4 +333,125 @@ async fn notify_reports_each_state_change_once() {
     let expected = expected.map(|state| format!("INSTANCE V {state} 0\n"));
     let calls = std::fs::read_to_string(&log).expect("the script ran");
     assert_eq!(calls, expected.concat());
+}
+
+#[tokio::test]
+async fn mail_is_passed_to_sendmail() {
+    let lab = Lab::new();
+    let (sendmail, log) = (lab.path("sendmail"), lab.path("log"));
+    let env = [
+        ("CRM_alert_recipient", "ops@example.com"),
+        ("CRM_alert_desc", "ok"),
+        ("email_sendmail", sendmail.as_str()),
+    ];
+    let missing = alert(&lab, "alert_mail", &env).await;
+    assert_eq!(missing.how, ProcessExit::Exited(5), "{missing:?}");
+    written_down(Path::new(&sendmail), Path::new(&log));
+    let script = std::fs::read_to_string(&sendmail).expect("just written");
+    std::fs::write(&sendmail, format!("{script}cat >> {log}\nexit 75\n")).expect("writable");
+    let ended = alert(&lab, "alert_mail", &env).await;
+    assert_eq!(ended.how, ProcessExit::Exited(75), "{ended:?}");
+    let mail = lines(Path::new(&log));
+    for line in [
+        "-i -f root -- ops@example.com",
+        "Subject: [cluster] vip: start on n1: ok",
+        "rsc=vip",
+    ] {
+        assert!(mail.iter().any(|it| it == line), "{line}: {mail:?}");
+    }
+}
+
+#[tokio::test]
+async fn check_publishes_why_it_fails() {
+    let lab = Lab::new();
+    let log = lab.dir.path().join("log");
+    written_down(&lab.place.tools.join("attrd_updater"), &log);
+    for (task, command) in [
+        ("start", "sh -c 'echo first; echo no socket >&2; exit 3'"),
+        ("monitor", "true"),
+        ("monitor", "sleep 100"),
+        ("stop", ""),
+    ] {
+        let params = [
+            ("command", command),
+            ("attribute", "a"),
+            ("reason_attribute", "why"),
+            ("first", "result"),
+            ("limit", if command == "sleep 100" { "0.2" } else { "60" }),
+            ("CRM_meta_interval", "1000"),
+        ];
+        lab.expect("ocf:systole:check", task, &params, 0).await;
+    }
+    let expected = [
+        "-n why -U exit status 3: no socket",
+        "-n a -U 0",
+        "-n why -D",
+        "-n a -U 1",
+        "-n why -U killed after 0.2 s",
+        "-n a -U 0",
+        "-n why -D",
+        "-n a -D",
+    ];
+    assert_eq!(lines(&log), expected);
+}
+
+/// The state files are those that the shell agents of the release ea75f568 write.
+#[test]
+fn resources_of_the_last_release_continue_after_an_upgrade() {
+    in_namespaces(async |lab: Lab| {
+        let (log, script) = (lab.dir.path().join("log"), lab.path("script"));
+        written_down(&lab.place.tools.join("attrd_updater"), &log);
+        written_down(Path::new(&script), &log);
+        for (name, text) in [
+            ("check-my-check.state", "1 0 1\n"),
+            ("notify-my-notify.started", ""),
+            ("notify-my-notify.state", "MASTER\n"),
+            (
+                "routes-my-Routes.state",
+                "entries\nroute -4 198.51.100.0/24 dev lo\nroute -4 203.0.113.0/24 dev lo\n\
+                 rule -4 to 192.0.2.0/24 table 7\n",
+            ),
+        ] {
+            let file = lab.place.rsctmp.join(format!("systole-{name}"));
+            std::fs::write(file, text).expect("writable");
+        }
+        for line in [
+            "ip address add 10.9.0.7/32 dev lo",
+            "ip route add 198.51.100.0/24 dev lo",
+            "ip route add 203.0.113.0/24 dev lo",
+            "ip rule add to 192.0.2.0/24 table 7",
+        ] {
+            assert!(command(line).await);
+        }
+        // Each agent ignores the parameters of the others.
+        let params = [
+            ("command", "false"),
+            ("fall", "2"),
+            ("addresses", "10.9.0.7%lo"),
+            ("on_any", script.as_str()),
+            ("routes", "198.51.100.0/24 dev lo"),
+            ("CRM_meta_interval", "1000"),
+        ];
+        let agents = ["check", "notify", "Routes"].map(|it| format!("ocf:systole:{it}"));
+        for agent in &agents {
+            lab.expect(agent, "monitor", &params, 0).await;
+            lab.expect(agent, "reload-agent", &params, 0).await;
+        }
+        assert!(command("ip route get 198.51.100.1").await);
+        assert!(!command("ip route get 203.0.113.1").await);
+        assert!(!command("ip rule delete to 192.0.2.0/24 table 7").await);
+        assert!(command("ip address delete 10.9.0.7/32 dev lo").await);
+        for agent in &agents {
+            lab.expect(agent, "stop", &params, 0).await;
+            lab.expect(agent, "monitor", &params, 7).await;
+        }
+        assert!(!command("ip route get 198.51.100.1").await);
+        let expected = [
+            "-n check-my-check -U 0",
+            "-n check-my-check -D",
+            "INSTANCE my-notify BACKUP 0",
+            "INSTANCE my-notify STOP 0",
+        ];
+        assert_eq!(lines(&log), expected);
+    });
 }

@@ -2,7 +2,7 @@
 
 use systole::terms::text::is_true;
 use systole::xml::Element;
-use systole_cluster::agents::{ALERT, FENCE, NATIVE_FENCE, ocf_scripts};
+use systole_cluster::agents::{ALERT, FENCE, NATIVE, NATIVE_ALERT, NATIVE_FENCE, OCF};
 use systole_cluster::executor::agent::metadata;
 
 use super::output;
@@ -75,15 +75,15 @@ fn agents_page_is_current() {
          parameter can change without a restart of the resource.",
     );
     let script = |(name, text): (&'static str, &str)| (name, embedded_metadata(text));
-    let mut resource = Vec::from_iter(ocf_scripts().map(script));
-    resource.extend(
-        systole_cluster::agents::ALL_NATIVE
-            .map(|name| (name, output("systole", &["agent", name, "meta-data"]))),
-    );
+    let mut resource = Vec::from(OCF.map(script));
+    let native = |name| (name, output("systole", &["agent", name, "meta-data"]));
+    resource.extend(NATIVE.map(native));
     write_agents(&mut page, "Resource agents", "ocf:systole:", resource);
     let mut fence = Vec::from(FENCE.map(script));
     fence.extend(NATIVE_FENCE.map(|name| (name, output(name, &["-o", "metadata"]))));
     write_agents(&mut page, "Fence agents", "stonith:", fence);
-    write_agents(&mut page, "Alert agents", "", ALERT.map(script).into());
+    let mut alert = Vec::from(ALERT.map(script));
+    alert.extend(NATIVE_ALERT.map(native));
+    write_agents(&mut page, "Alert agents", "", alert);
     page.check("agents.md");
 }

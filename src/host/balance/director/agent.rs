@@ -5,7 +5,6 @@ use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
@@ -49,14 +48,11 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
         .build();
     let runtime =
         runtime.map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
-    let state = env.get("HA_RSCTMP").map_or("/run/resource-agents", |it| it);
-    let timeout_ms = env
-        .get("OCF_RESKEY_CRM_meta_timeout")
-        .and_then(|it| it.parse().ok());
+    let state = ocf::state_dir(env).display();
     let mut director = Director {
         base: env.clone(),
         path: format!("{state}/systole-Director-{}.json", resource_name(env)?).into(),
-        deadline: Instant::now() + Duration::from_millis(timeout_ms.unwrap_or(20_000)) * 4 / 5,
+        deadline: Instant::now() + ocf::action_timeout(env) * 4 / 5,
     };
     director
         .base

@@ -1,11 +1,7 @@
-//! Reports a speaker's changes of state to keepalived-style notify scripts and a FIFO.
-// spec keepalived §7.1
+//! Reports changes of state to notify scripts and a FIFO, with keepalived's arguments.
 
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use crate::ocf::Env;
 use crate::process::fifo::write_line;
 use crate::process::script::{Script, ScriptQueue};
 use crate::process::split_quoted;
@@ -30,8 +26,41 @@ impl NotifyEvent {
             Self::Backup => "BACKUP",
             Self::Fault => "FAULT",
             Self::Stop => "STOP",
-            Self::Lower => LOWER_PRIORITY_EVENT,
+            Self::Lower => "MASTER_RX_LOWER_PRI",
         }
+    }
+}
+
+/// An event of an instance or a sync group, as scripts and FIFOs get it.
+#[derive(Debug)]
+pub(super) struct StateChange<'a> {
+    /// `INSTANCE` or `GROUP`.
+    pub(super) kind: &'a str,
+    pub(super) name: &'a str,
+    pub(super) event: NotifyEvent,
+    pub(super) priority: String,
+}
+
+impl StateChange<'_> {
+    /// Returns the command lines to run, in order: the event's `own`, then the one for `any` state.
+    pub(super) fn command_lines(&self, own: &[String], any: &[String]) -> Vec<Vec<String>> {
+        let mut commands = vec![own.to_vec()];
+        if self.event != NotifyEvent::Lower && !any.is_empty() {
+            let more = [self.kind, self.name, self.event.as_str(), &self.priority];
+            commands.push([any, &more.map(str::to_owned)].concat());
+        }
+        commands.retain(|words| !words.is_empty());
+        commands
+    }
+
+    pub(super) fn fifo_line(&self) -> String {
+        let Self {
+            kind,
+            name,
+            event,
+            priority,
+        } = self;
+        format!("{kind} \"{name}\" {} {priority}", event.as_str())
     }
 }
 
@@ -107,7 +136,7 @@ impl NotifyConfig {
     }
 
     /// Whether any notification is configured.
-    pub(super) fn is_configured(&self) -> bool {
+    pub(crate) fn is_configured(&self) -> bool {
         *self != Self::default()
     }
 
@@ -128,87 +157,53 @@ impl NotifyConfig {
         scripts: &ScriptQueue,
         log: fn(&str),
     ) {
-        let state = event.as_str();
+        let change = self.state_change(event, resource, priority);
         // Adverts may arrive faster than scripts finish.
         if event != NotifyEvent::Lower || scripts.is_empty() {
-            for words in self.command_lines(state, resource, priority) {
+            for words in self.command_lines(&change) {
                 scripts.push(Script {
                     words,
                     user: self.user.clone(),
                 });
             }
         }
-        if let Some(fifo) = &self.fifo {
-            let (kind, name, priority) = self.script_arguments(resource, priority);
-            if let Err(error) = write_line(
-                Path::new(fifo),
-                &format!("{kind} \"{name}\" {state} {priority}"),
-            ) {
-                log(&format!("{fifo}: failed to write notification: {error}"));
-            }
+        if let Some(fifo) = &self.fifo
+            && let Err(error) = write_line(Path::new(fifo), &change.fifo_line())
+        {
+            log(&format!("{fifo}: failed to write notification: {error}"));
         }
     }
 
-    /// Returns the command lines to run for a state, in order.
-    fn command_lines(&self, state: &str, resource: &str, priority: u8) -> Vec<Vec<String>> {
-        let script = match state {
-            "MASTER" => &self.master,
-            "BACKUP" => &self.backup,
-            "FAULT" => &self.fault,
-            "STOP" => &self.stop,
-            _ => &self.lower,
+    fn command_lines(&self, change: &StateChange<'_>) -> Vec<Vec<String>> {
+        let own = match change.event {
+            NotifyEvent::Master => &self.master,
+            NotifyEvent::Backup => &self.backup,
+            NotifyEvent::Fault => &self.fault,
+            NotifyEvent::Stop => &self.stop,
+            NotifyEvent::Lower => &self.lower,
         };
-        let mut commands = vec![script.clone()];
-        if state != LOWER_PRIORITY_EVENT && !self.any.is_empty() {
-            let (kind, name, priority) = self.script_arguments(resource, priority);
-            let more = [kind, name, state.to_owned(), priority];
-            commands.push(self.any.iter().cloned().chain(more).collect());
-        }
-        commands.retain(|words| !words.is_empty());
-        commands
+        change.command_lines(own, &self.any)
     }
 
-    /// Returns the kind, name and priority passed to scripts. Groups have priority 0.
-    fn script_arguments(&self, resource: &str, priority: u8) -> (String, String, String) {
+    /// Groups have priority 0.
+    fn state_change<'a>(
+        &'a self,
+        event: NotifyEvent,
+        resource: &'a str,
+        priority: u8,
+    ) -> StateChange<'a> {
         let (kind, name) = match &self.subject {
             Some((kind, name)) => (kind.as_str(), name.as_str()),
             None => ("INSTANCE", resource),
         };
-        let priority = if kind == "GROUP" { 0 } else { priority };
-        (kind.to_owned(), name.to_owned(), priority.to_string())
+        let priority = if kind == "GROUP" { 0 } else { priority }.to_string();
+        StateChange {
+            kind,
+            name,
+            event,
+            priority,
+        }
     }
-}
-
-const LOWER_PRIORITY_EVENT: &str = "MASTER_RX_LOWER_PRI";
-
-/// Starts a resource's queue of scripts, on a thread of its own.
-///
-/// # Errors
-/// Fails if the thread cannot be started.
-pub(super) fn start_queue(env: &Env, log: fn(&str)) -> io::Result<ScriptQueue> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    let (env, context) = (env.clone(), runtime.enter());
-    let queue = ScriptQueue::new(log, async move { acquire_notify_lock(&env) });
-    drop(context);
-    std::thread::Builder::new()
-        .name("notify".into())
-        .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
-    Ok(queue)
-}
-
-/// Takes the resource's notify lock, waiting for the previous speaker's scripts to finish.
-fn acquire_notify_lock(env: &Env) -> io::Result<std::fs::File> {
-    let path = super::control::socket_path(env).with_extension("notify");
-    let dir = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
-    std::fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)?;
-    let file = std::fs::File::create(&path)?;
-    file.lock()?;
-    Ok(file)
 }
 
 #[cfg(test)]
@@ -220,8 +215,8 @@ mod tests {
         NotifyConfig::parse(text).unwrap()
     }
 
-    fn commands_for(notify: &NotifyConfig, state: &str) -> String {
-        let commands = notify.command_lines(state, "gw", 150);
+    fn commands_for(notify: &NotifyConfig, event: NotifyEvent) -> String {
+        let commands = notify.command_lines(&notify.state_change(event, "gw", 150));
         let lines: Vec<String> = commands.iter().map(|words| words.join("|")).collect();
         lines.join(" then ")
     }
@@ -235,21 +230,21 @@ mod tests {
             ("notify", "/bin/any x"),
         ]);
         assert_eq!(
-            commands_for(&all, "MASTER"),
+            commands_for(&all, NotifyEvent::Master),
             "/bin/n|a b|master then /bin/any|x|INSTANCE|gw|MASTER|150"
         );
         assert_eq!(
-            commands_for(&all.clone().with_stop_fallback(), "STOP"),
+            commands_for(&all.clone().with_stop_fallback(), NotifyEvent::Stop),
             "/bin/n|backup then /bin/any|x|INSTANCE|gw|STOP|150"
         );
         assert_eq!(
-            commands_for(&all, "FAULT"),
+            commands_for(&all, NotifyEvent::Fault),
             "/bin/any|x|INSTANCE|gw|FAULT|150"
         );
-        assert_eq!(commands_for(&all, LOWER_PRIORITY_EVENT), "/bin/lower");
+        assert_eq!(commands_for(&all, NotifyEvent::Lower), "/bin/lower");
         let group = notify(&[("notify", "/bin/any"), ("notify_as", "GROUP G 1")]);
         assert_eq!(
-            commands_for(&group, "MASTER"),
+            commands_for(&group, NotifyEvent::Master),
             "/bin/any|GROUP|G 1|MASTER|0"
         );
     }
@@ -268,8 +263,7 @@ mod tests {
             "notify_backup" => Some(backup.as_str()),
             _ => None,
         });
-        let env = Env::from([("HA_RSCTMP".to_owned(), dir.path().display().to_string())]);
-        let notifier = start_queue(&env, |_| {}).unwrap();
+        let notifier = ScriptQueue::new(|_| {}, async {});
         for _ in 0..100 {
             notify
                 .as_ref()
