@@ -4,6 +4,7 @@
 pub use systole_core::{cib, graph, language, policy, seeded, simulate, terms, xml};
 
 pub mod clock;
+pub mod control_socket;
 pub mod counts;
 pub mod files;
 

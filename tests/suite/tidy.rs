@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 44] = [
+const ORDER: [&str; 45] = [
     "seeded",
     "terms",
     "xml",
@@ -14,6 +14,7 @@ const ORDER: [&str; 44] = [
     "policy",
     "simulate",
     "clock",
+    "control_socket",
     "counts",
     "files",
     "progress_wire",

@@ -1,7 +1,7 @@
 //! The daemon's client for its guard.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use systole_host::control_socket;
 
 use super::{
     GuardHint, GuardMessage, GuardQuery, Lease, SettingsDigest, StopCall, WatchdogStatus,
@@ -67,15 +68,9 @@ impl GuardClient {
         if self.stream.is_some() {
             return true;
         }
-        let Ok(stream) = UnixStream::connect(&self.socket) else {
+        let Ok(stream) = control_socket::connect_blocking(&self.socket, MESSAGE_TIMEOUT) else {
             return false;
         };
-        let configured = stream
-            .set_write_timeout(Some(MESSAGE_TIMEOUT))
-            .and_then(|()| stream.set_read_timeout(Some(MESSAGE_TIMEOUT)));
-        if configured.is_err() {
-            return false;
-        }
         self.stream = Some(stream);
         let all: Vec<GuardMessage> = std::iter::once(GuardMessage::Hello(self.pid))
             .chain(self.lease.map(GuardMessage::Lease))
@@ -105,15 +100,11 @@ impl GuardClient {
         let _ = self.send_device_hints(&before);
     }
 
-    fn send_device_hints(&mut self, before: &BTreeSet<RscId>) -> std::io::Result<()> {
+    fn send_device_hints(&mut self, before: &BTreeSet<RscId>) -> io::Result<()> {
         let changed = self.awaiting_device.symmetric_difference(before);
         let hints: Vec<GuardHint> = changed
             .map(|rsc| GuardHint::AwaitsDevice(rsc.clone(), !before.contains(rsc)))
             .collect();
-        // The guard of an earlier release would log each one.
-        if hints.is_empty() || before.is_empty() && self.is_outdated() {
-            return Ok(());
-        }
         hints.iter().try_for_each(|hint| self.send(hint, false))
     }
 
@@ -128,13 +119,13 @@ impl GuardClient {
     ///
     /// # Errors
     /// Fails if there is no guard, unless this daemon has signed off with [`Self::release`].
-    pub fn lease(&mut self, lease: Lease) -> std::io::Result<()> {
+    pub fn lease(&mut self, lease: Lease) -> io::Result<()> {
         if self.signed_off {
             return Ok(());
         }
         self.lease = Some(lease);
         if !self.connect() {
-            return Err(std::io::Error::other("no guard is listening"));
+            return Err(io::Error::other("no guard is listening"));
         }
         self.send_message(&GuardMessage::Lease(lease))
     }
@@ -207,8 +198,7 @@ impl GuardClient {
         if !self.connect() || self.is_outdated() {
             return self.stream.is_some();
         }
-        if let Ok(response) = self.exchange(b"?", &GuardQuery::IdleSettings) {
-            let settings = serde_json::from_str(&response).unwrap_or(None);
+        if let Ok(settings) = self.request::<Option<_>>("?", &GuardQuery::IdleSettings) {
             if settings.is_none_or(is_current) {
                 return true;
             }
@@ -221,47 +211,36 @@ impl GuardClient {
 
     /// Makes the guard exit so that a new one can take its place. Returns whether the request was sent.
     pub(crate) fn request_exit(&mut self) -> bool {
-        self.request::<()>(b"?", &GuardMessage::Successor);
+        // The response is an empty line.
+        let _ = self.request::<()>("?", &GuardMessage::Successor);
         let is_sent = self.send_message(&GuardMessage::Bye).is_ok();
         self.stream = None;
         is_sent
     }
 
-    /// Returns the guard's watchdog status. Returns `None` if there is no watchdog, no guard, or a
-    /// guard too old to support watchdogs.
+    /// Returns the guard's watchdog status. Returns `None` if there is no watchdog or no guard.
     pub fn watchdog(&self) -> Option<WatchdogStatus> {
-        self.request(b"", &GuardMessage::Health)?
+        self.request("", &GuardMessage::Health).ok()?
     }
 
     /// Returns whether the guard's address gate works, or `None` if no guard says so in time.
     pub(crate) fn has_gate(&self) -> Option<bool> {
-        self.request(b"?", &GuardMessage::Gate)
+        self.request("?", &GuardMessage::Gate).ok()
     }
 
     /// Returns the addresses that the guard has removed and this daemon has not reported as gone.
     pub(crate) fn removed_addresses(&self) -> Vec<RscId> {
-        // The guard of an earlier release would log each request.
-        let request = || self.request(b"?", &GuardQuery::RemovedAddresses);
-        (!self.is_outdated())
-            .then(request)
-            .flatten()
-            .unwrap_or_default()
+        let response = self.request("?", &GuardQuery::RemovedAddresses);
+        response.unwrap_or_default()
     }
 
-    /// An old guard closes the connection on an unknown request, so each has its own connection.
-    fn request<T: DeserializeOwned>(&self, prefix: &[u8], request: &impl Serialize) -> Option<T> {
-        serde_json::from_str(&self.exchange(prefix, request).ok()?).ok()
-    }
-
-    /// Returns the response line, which is empty if the guard does not know the request.
-    fn exchange(&self, prefix: &[u8], request: &impl Serialize) -> std::io::Result<String> {
-        let mut stream = UnixStream::connect(&self.socket)?;
-        stream.set_write_timeout(Some(MESSAGE_TIMEOUT))?;
-        stream.set_read_timeout(Some(MESSAGE_TIMEOUT))?;
-        stream.write_all(&[prefix, &serde_json::to_vec(request)?, b"\n"].concat())?;
-        let mut response = String::new();
-        BufReader::new(stream).read_line(&mut response)?;
-        Ok(response)
+    /// Each request has its own connection, so that a late response is not taken for an acknowledgement.
+    fn request<T: DeserializeOwned>(
+        &self,
+        prefix: &str,
+        request: &impl Serialize,
+    ) -> io::Result<T> {
+        control_socket::request_blocking(&self.socket, prefix, request, MESSAGE_TIMEOUT)
     }
 
     /// Notifies the guard that all resources have stopped and it is no longer needed.
@@ -282,15 +261,14 @@ impl GuardClient {
 
     /// Sends a message and, if the guard acknowledges this kind of message, waits for the
     /// acknowledgement.
-    fn send_message(&mut self, message: &GuardMessage) -> std::io::Result<()> {
+    fn send_message(&mut self, message: &GuardMessage) -> io::Result<()> {
         self.send(message, message.expects_ack())
     }
 
-    fn send(&mut self, message: &impl Serialize, expects_ack: bool) -> std::io::Result<()> {
-        let mut line = serde_json::to_vec(message).map_err(std::io::Error::other)?;
-        line.push(b'\n');
+    fn send(&mut self, message: &impl Serialize, expects_ack: bool) -> io::Result<()> {
+        let line = control_socket::encode("", message)?;
         let Some(stream) = &mut self.stream else {
-            return Err(std::io::Error::other("no guard is listening"));
+            return Err(io::Error::other("no guard is listening"));
         };
         let result = stream.write_all(&line).and_then(|()| {
             if expects_ack {
@@ -331,8 +309,10 @@ impl GateBarrier {
         let mut passed_at_us = self.passed_at_us.lock().expect("lock is not poisoned");
         while *passed_at_us <= began_us {
             let asked_at_us = boot_us();
-            let response = self.client.exchange(b"?", &GuardMessage::GateChanging);
-            if response.is_ok_and(|it| it.trim() != "true") {
+            if matches!(
+                self.client.request("?", &GuardMessage::GateChanging),
+                Ok(false)
+            ) {
                 *passed_at_us = asked_at_us;
             } else if Mono::now() < until {
                 std::thread::sleep(Duration::from_millis(1));
@@ -365,18 +345,17 @@ impl RenewalSender {
     /// Sends a lease renewal to the guard. If it is lost, the next tick of the daemon's main loop
     /// sends the lease anyway.
     pub(crate) fn send(&mut self, lease: &crate::presence::LeaseSnapshot) {
-        let messages = GuardMessage::for_renewal(lease).flat_map(|it| serde_json::to_string(&it));
-        let lines: String = messages.map(|line| line + "\n").collect();
+        let lines = GuardMessage::for_renewal(lease).flat_map(|it| control_socket::encode("", &it));
+        let lines: Vec<u8> = lines.flatten().collect();
         let connection = self
             .connection
             .take()
             .or_else(|| connect_nonblocking(&self.socket).ok());
-        self.connection =
-            connection.filter(|it| it.send(lines.as_bytes()).is_ok_and(|n| n == lines.len()));
+        self.connection = connection.filter(|it| it.send(&lines).is_ok_and(|n| n == lines.len()));
     }
 }
 
-pub(super) fn connect_nonblocking(path: &Path) -> std::io::Result<socket2::Socket> {
+pub(super) fn connect_nonblocking(path: &Path) -> io::Result<socket2::Socket> {
     let kind = socket2::Type::STREAM.nonblocking();
     let socket = socket2::Socket::new(socket2::Domain::UNIX, kind, None)?;
     socket.connect(&socket2::SockAddr::unix(path)?)?;
@@ -392,6 +371,7 @@ fn resource_message(rsc: &RscId, stop: &Option<StopCall>) -> GuardMessage {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader};
     use std::os::unix::net::UnixListener;
 
     use super::*;
@@ -432,11 +412,11 @@ mod tests {
                 let _ = stream.write_all(current.lock().unwrap().as_bytes());
             }
         });
-        assert!(barrier.wait(&call(50)).is_err());
-        // The guards of earlier releases have no gate, and send an empty line or nothing.
-        for settled in ["false\n", "\n", ""] {
-            *response.lock().unwrap() = settled;
-            assert_eq!(barrier.wait(&call(60_000)), Ok(()));
+        for unsettled in ["true\n", ""] {
+            *response.lock().unwrap() = unsettled;
+            assert!(barrier.wait(&call(50)).is_err());
         }
+        *response.lock().unwrap() = "false\n";
+        assert_eq!(barrier.wait(&call(60_000)), Ok(()));
     }
 }

@@ -347,7 +347,7 @@ fn process_messages(
         while let Some(end) = daemon.buffer.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = daemon.buffer.drain(..=end).collect();
             // A guard outlives its daemon, so the next daemon may be newer and send unknown
-            // messages. Requests added after the first release therefore start with `?`. The guard
+            // messages. A request that expects a response therefore starts with `?`. The guard
             // responds to every request with this prefix, even an unknown one.
             let (expects_response, message) = match line.strip_prefix(b"?") {
                 Some(message) => (true, message),

@@ -78,7 +78,6 @@ pub enum GuardMessage {
     /// of the daemon works.
     Renewed(u64, u64),
     /// No majority has refused the node between these two times.
-    #[doc(hidden)]
     Unrefused(u64, u64),
     /// Whether a resource may be promoted; sent before its [`GuardMessage::MayRun`].
     Promoted(RscId, bool),
@@ -90,10 +89,8 @@ pub enum GuardMessage {
     /// Asks whether the address gate works. The response is one line: `true` or `false`.
     Gate,
     /// Asks whether the gate has yet to cover an address. The response is `true` or `false`.
-    #[doc(hidden)]
     GateChanging,
     /// Announces that a new guard takes over after the next [`GuardMessage::Bye`].
-    #[doc(hidden)]
     Successor,
     /// The cluster assumes that the watchdog has reset this machine, so reset it now.
     Reset,
@@ -123,7 +120,7 @@ pub(super) enum GuardHint {
     AwaitsDevice(RscId, bool),
 }
 
-/// A request that the guards of earlier releases do not know.
+/// A request that is not journaled and does not count as a heartbeat of the daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum GuardQuery {
     /// Asks for the addresses that the guard has removed and the daemon has not reported as gone.

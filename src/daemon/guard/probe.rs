@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use rustix::process::{Pid, Signal, kill_process};
 use socket2::Socket;
+use systole_host::control_socket;
 
 use super::client::connect_nonblocking;
 use super::{GuardMessage, Journal, Lease, socket_path};
@@ -69,12 +70,13 @@ impl GuardProbe {
 /// Sends a request without blocking, and returns the connection for its response.
 pub(super) fn send_request(socket: &Path, prefix: &str, request: &GuardMessage) -> Option<Socket> {
     let connection = connect_nonblocking(socket).ok()?;
-    let line = format!("{prefix}{}\n", serde_json::to_string(request).ok()?);
-    connection.send(line.as_bytes()).ok()?;
+    connection
+        .send(&control_socket::encode(prefix, request).ok()?)
+        .ok()?;
     Some(connection)
 }
 
-/// A guard that is stopping resources, or is too old to know the request, closes the connection.
+/// A guard that is stopping resources closes the connection.
 fn is_unanswered(mut request: &Socket) -> bool {
     (request.read(&mut [0; 4096])).is_err_and(|e| e.kind() == ErrorKind::WouldBlock)
 }

@@ -1,14 +1,15 @@
 //! Client of the balancer process. Starts the process if it is not running and kills it if it
 //! hangs.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::protocol::{Action, Reply, Request};
 use super::state_dir::StateDir;
+use crate::control_socket;
 use crate::ocf::OcfError;
 use crate::terms::OcfExit;
 
@@ -31,19 +32,20 @@ pub(super) async fn send_request(
     let mut deadline = Instant::now() + STARTUP_TIMEOUT;
     let mut restart_reason = None;
     loop {
-        let (stream, was_running) = connect(state_dir).await?;
+        let (mut stream, was_running) = connect(state_dir).await?;
         if !was_running {
             restart_reason.get_or_insert("had exited");
         }
-        match exchange(stream, request, SILENCE_TIMEOUT).await {
+        let response = control_socket::request(&mut stream, request, SILENCE_TIMEOUT).await;
+        match response.map_err(|error| error.kind()) {
             Ok(reply) => return Ok(mark_degraded(request, reply, restart_reason)),
-            Err(NoResponse::TimedOut) if restart_reason != Some(HUNG_REASON) => {
+            Err(ErrorKind::TimedOut) if restart_reason != Some(HUNG_REASON) => {
                 state_dir.kill_process();
                 restart_reason = Some(HUNG_REASON);
                 deadline = Instant::now() + STARTUP_TIMEOUT;
             }
             // The socket briefly outlives a killed process.
-            Err(NoResponse::Disconnected) if Instant::now() < deadline => {
+            Err(kind) if kind != ErrorKind::TimedOut && Instant::now() < deadline => {
                 sleep(Duration::from_millis(20)).await;
             }
             Err(_) => {
@@ -105,76 +107,5 @@ async fn connect(state_dir: &StateDir) -> Result<(UnixStream, bool), OcfError> {
             }
             Err(_) => {}
         }
-    }
-}
-
-/// Why no response arrived.
-#[derive(Debug, PartialEq, Eq)]
-enum NoResponse {
-    TimedOut,
-    Disconnected,
-}
-
-/// Sends the request and waits for the response. Keeps waiting as long as the balancer process
-/// sends heartbeats.
-async fn exchange(
-    mut stream: UnixStream,
-    request: &Request,
-    max_silence: Duration,
-) -> Result<Reply, NoResponse> {
-    let mut line = serde_json::to_vec(request).map_err(|_| NoResponse::Disconnected)?;
-    line.push(b'\n');
-    within(max_silence, stream.write_all(&line)).await?;
-    let mut response = Vec::new();
-    while !response.ends_with(b"\n") {
-        if within(max_silence, stream.read_buf(&mut response)).await? == 0 {
-            return Err(NoResponse::Disconnected);
-        }
-    }
-    serde_json::from_slice(&response).map_err(|_| NoResponse::Disconnected)
-}
-
-async fn within<T>(
-    limit: Duration,
-    transfer: impl Future<Output = std::io::Result<T>>,
-) -> Result<T, NoResponse> {
-    match timeout(limit, transfer).await {
-        Ok(result) => result.map_err(|_| NoResponse::Disconnected),
-        Err(_) => Err(NoResponse::TimedOut),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::protocol::HEARTBEAT;
-    use super::*;
-
-    #[tokio::test]
-    async fn busy_process_is_not_hung() {
-        let request = Request {
-            action: Action::Monitor,
-            name: "web".to_owned(),
-            params: crate::ocf::Env::new(),
-        };
-        let reply = Reply {
-            exit: OcfExit::OK,
-            reason: None,
-        };
-        let limit = Duration::from_secs(1);
-        let (ours, mut theirs) = UnixStream::pair().unwrap();
-        let busy = async {
-            for _ in 0..24 {
-                theirs.write_all(HEARTBEAT).await.unwrap();
-                sleep(limit / 20).await;
-            }
-            let line = serde_json::to_string(&reply).unwrap() + "\n";
-            theirs.write_all(line.as_bytes()).await.unwrap();
-        };
-        let (result, ()) = tokio::join!(exchange(ours, &request, limit), busy);
-        assert_eq!(result, Ok(reply));
-
-        let (ours, _hung) = UnixStream::pair().unwrap();
-        let result = exchange(ours, &request, limit / 100).await;
-        assert_eq!(result, Err(NoResponse::TimedOut));
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use super::dump::Dump;
 use super::notifier;
+use crate::control_socket;
 use crate::keepalived::mail;
 use crate::net::events::LinkEvents;
 use crate::pair_control::Request;
@@ -91,16 +92,9 @@ async fn follow_network(events: LinkEvents, sender: mpsc::Sender<Input>) {
 }
 
 async fn read_request(mut stream: UnixStream, sender: mpsc::Sender<Input>) -> Option<()> {
-    let mut line = String::new();
-    BufReader::new((&mut stream).take(16 << 20))
-        .read_line(&mut line)
-        .await
-        .ok()?;
+    let request = control_socket::receive(&mut stream, 16 << 20).await.ok()?;
     sender
-        .send(Input::Request(
-            serde_json::from_str(&line).ok()?,
-            Some(stream),
-        ))
+        .send(Input::Request(request, Some(stream)))
         .await
         .ok()
 }

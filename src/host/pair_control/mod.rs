@@ -23,8 +23,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use crate::control_socket;
 use crate::ocf::Env;
 use crate::ocf::attributes::Attributes;
 pub(crate) use observer::observe;
@@ -126,16 +126,10 @@ pub async fn send(dir: &Path, request: &Request, limit: Duration) -> Option<Resp
     let mut stream = tokio::net::UnixStream::connect(dir.join("socket"))
         .await
         .ok()?;
-    let exchange = async {
-        stream
-            .write_all((serde_json::to_string(request)? + "\n").as_bytes())
-            .await?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).await?;
-        io::Result::Ok(serde_json::from_str(&text)?)
-    };
-    match tokio::time::timeout(limit, exchange).await {
-        Ok(response) => response.ok(),
-        Err(_) => Some(Err("the pair process does not respond".to_owned())),
+    match control_socket::request(&mut stream, request, limit).await {
+        Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+            Some(Err("the pair process does not respond".to_owned()))
+        }
+        response => response.ok(),
     }
 }

@@ -9,12 +9,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::AsyncReadExt;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 
 use super::sync_group::SyncMemberState;
-use crate::ocf::{Env, OcfError};
+use crate::control_socket;
+use crate::ocf::{self, Env, OcfError};
 
 /// Response timeout. A speaker normally responds within milliseconds, so a speaker that exceeds
 /// this timeout is considered hung.
@@ -78,10 +79,7 @@ pub(super) fn socket_path(env: &Env) -> PathBuf {
 }
 
 fn socket_path_for(env: &Env, name: &str) -> PathBuf {
-    let state = env
-        .get("HA_RSCTMP")
-        .map_or("/run/resource-agents", String::as_str);
-    PathBuf::from(state)
+    ocf::state_dir(env)
         .join("systole-vrrp")
         .join(name)
         .with_added_extension("socket")
@@ -117,16 +115,7 @@ pub(super) async fn send_request_to(
     let Ok(mut stream) = UnixStream::connect(socket_path_for(env, name)).await else {
         return Ok(None);
     };
-    let mut line = serde_json::to_vec(request)?;
-    line.push(b'\n');
-    let mut reader = BufReader::new(&mut stream);
-    let round_trip = async {
-        reader.write_all(&line).await?;
-        let mut response = String::new();
-        reader.read_line(&mut response).await?;
-        Ok::<_, io::Error>(serde_json::from_str(&response)?)
-    };
-    let response = match tokio::time::timeout(timeout, round_trip).await? {
+    let response = match control_socket::request(&mut stream, request, timeout).await {
         // The speaker was killed and the kernel was still closing its sockets.
         Err(error) if is_disconnect(&error) => return Ok(None),
         response => response?,
@@ -134,7 +123,7 @@ pub(super) async fn send_request_to(
     if matches!(request, SpeakerRequest::Stop | SpeakerRequest::HandOver) {
         // The connection closes once the speaker has cleaned up.
         let mut rest = String::new();
-        tokio::time::timeout(timeout, reader.read_to_string(&mut rest)).await??;
+        tokio::time::timeout(timeout, stream.read_to_string(&mut rest)).await??;
     }
     Ok(Some(response))
 }
@@ -206,17 +195,14 @@ pub(super) fn listen(env: &Env, sender: mpsc::Sender<PendingRequest>) -> io::Res
 }
 
 async fn serve(mut stream: UnixStream, speaker: mpsc::Sender<PendingRequest>) -> Option<()> {
-    let (reader, mut writer) = stream.split();
-    let mut line = String::new();
-    let mut reader = BufReader::new(reader.take(MAX_REQUEST_BYTES));
-    reader.read_line(&mut line).await.ok()?;
-    let request: SpeakerRequest = serde_json::from_str(&line).ok()?;
+    let request = control_socket::receive(&mut stream, MAX_REQUEST_BYTES)
+        .await
+        .ok()?;
     let is_last = matches!(request, SpeakerRequest::Stop | SpeakerRequest::HandOver);
     let (response, response_rx) = oneshot::channel();
     speaker.send((request, response)).await.ok()?;
-    let mut line = serde_json::to_vec(&response_rx.await.ok()?).ok()?;
-    line.push(b'\n');
-    writer.write_all(&line).await.ok()?;
+    let response = response_rx.await.ok()?;
+    control_socket::send(&mut stream, &response).await.ok()?;
     if is_last {
         speaker.closed().await;
     }

@@ -21,7 +21,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
@@ -39,6 +39,7 @@ use super::protocol::{Action, HEARTBEAT, Reply, Request};
 use super::state_dir::{StateDir, StateRecord};
 use super::status::VirtualServerState;
 use crate::clock::Mono;
+use crate::control_socket;
 use crate::ocf::attributes::{self, Attributes};
 use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
@@ -646,18 +647,8 @@ async fn listen(listener: UnixListener, sender: mpsc::Sender<LoopEvent>) {
 }
 
 /// Handles one agent request.
-async fn serve(stream: UnixStream, sender: mpsc::Sender<LoopEvent>) {
-    let mut stream = BufReader::new(stream);
-    let mut line = String::new();
-    if (&mut stream)
-        .take(MAX_REQUEST_BYTES)
-        .read_line(&mut line)
-        .await
-        .is_err()
-    {
-        return;
-    }
-    let reply = match serde_json::from_str(&line) {
+async fn serve(mut stream: UnixStream, sender: mpsc::Sender<LoopEvent>) {
+    let reply = match control_socket::receive(&mut stream, MAX_REQUEST_BYTES).await {
         Ok(request) => {
             let (reply, replied) = oneshot::channel();
             let mut response = std::pin::pin!(async {
@@ -678,8 +669,5 @@ async fn serve(stream: UnixStream, sender: mpsc::Sender<LoopEvent>) {
             reason: Some(format!("failed to parse request: {error}")),
         },
     };
-    if let Ok(mut line) = serde_json::to_vec(&reply) {
-        line.push(b'\n');
-        let _ = stream.write_all(&line).await;
-    }
+    let _ = control_socket::send(&mut stream, &reply).await;
 }
