@@ -400,7 +400,7 @@ fn two_node_peer_loss_is_reported_to_coordinator_once() {
     });
     node = node.with_lease();
     node.step(leadership_event(4));
-    let fenced_event = "coordinator: FencedOutside".to_owned();
+    let fenced_event = "coordinator: FencingNotice".to_owned();
     let emitted = node.effects_of(Event::CaughtUp(Term(4)));
     position_of(&emitted, &fenced_event);
     position_of(&emitted, "coordinator: Peer(NodeId(2), Suspect");
@@ -480,7 +480,7 @@ fn shutdown_notice_does_not_release_an_unmanaged_resource() {
         });
         node.step(leadership_event(4));
         let emitted = node.effects_of(Event::CaughtUp(Term(4)));
-        let is_fenced = |it: &String| it.starts_with("coordinator: FencedOutside");
+        let is_fenced = |it: &String| it.starts_with("coordinator: FencingNotice");
         assert_eq!(emitted.iter().any(is_fenced), is_released, "{emitted:?}");
     }
 }
