@@ -11,6 +11,7 @@ mod cancellation;
 mod confirmation;
 mod power;
 mod power_on;
+mod queries;
 mod results;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,8 +22,9 @@ use crate::terms::{Disks, NodeName, RscId, Term};
 
 pub(super) use self::cancellation::SUSPENDED_AFTER_MS;
 use self::confirmation::{Confirmation, RecentRequests};
+use self::queries::OpenQuery;
 use super::delay;
-use super::device::{HostCheck, parse_host_list};
+use super::device::parse_host_list;
 use super::operation::WATCHDOG_AGENT;
 use super::order::FencingOrder;
 use super::sbd_check;
@@ -85,19 +87,6 @@ struct MetadataRead {
 }
 
 #[derive(Debug)]
-struct OpenQuery {
-    from: NodeName,
-    query: DeviceQuery,
-    /// Deadline for a partial response: one hung device must not prevent the use of the others.
-    until: Mono,
-    /// Devices whose capability is still unknown.
-    open: BTreeSet<RscId>,
-    capable: Vec<RscId>,
-    status: BTreeMap<RscId, bool>,
-    list_failed: BTreeSet<RscId>,
-}
-
-#[derive(Debug)]
 struct Job {
     device: RscId,
     action: String,
@@ -133,14 +122,6 @@ enum JobKind {
     List,
     Status,
     ToolRequest(Ticket),
-}
-
-enum HostCheckResult {
-    Yes,
-    No,
-    List,
-    Status,
-    Wait,
 }
 
 impl Jobs {
@@ -256,26 +237,6 @@ impl Jobs {
             reading.wait_ms = (reading.wait_ms * 2).min(METADATA_BACKOFF_MS.1);
         }
         self.features.insert(agent, features);
-    }
-
-    /// Starts a capability query from a fencer.
-    pub(super) fn start_query(&mut self, now: Now, from: NodeName, query: DeviceQuery) {
-        if self
-            .queries
-            .iter()
-            .any(|it| it.from == from && it.query == query)
-        {
-            return;
-        }
-        self.queries.push(OpenQuery {
-            from,
-            until: now.mono.plus(query.timeout_ms.max(1_000)),
-            query,
-            open: self.devices.keys().cloned().collect(),
-            capable: Vec::new(),
-            status: BTreeMap::new(),
-            list_failed: BTreeSet::new(),
-        });
     }
 
     /// Queues a fencing job requested by a fencer.
@@ -559,133 +520,6 @@ impl Jobs {
         self.start_ready_jobs(now, out);
     }
 
-    fn answer_queries(&mut self, now: Now, out: &mut StepOutput) {
-        let mut queries = std::mem::take(&mut self.queries);
-        for query in &mut queries {
-            for id in query.open.clone() {
-                let verdict = self.check_host(now, query, &id);
-                let status = matches!(verdict, HostCheckResult::Status);
-                match verdict {
-                    HostCheckResult::Yes => query.capable.push(id.clone()),
-                    HostCheckResult::No => {}
-                    HostCheckResult::Wait => continue,
-                    HostCheckResult::List | HostCheckResult::Status => {
-                        let (kind, action) = if status {
-                            (JobKind::Status, "status")
-                        } else {
-                            (JobKind::List, "list")
-                        };
-                        let target = status.then(|| query.query.target.clone());
-                        let same = |job: &Job| {
-                            job.device == id && job.kind == kind && job.target == target
-                        };
-                        if !self.jobs.iter().any(same) {
-                            let device = &self.devices[&id].device;
-                            let timeout_ms = device.timeout_ms(action, query.query.timeout_ms);
-                            let attempts = device.max_attempts(action);
-                            self.push(now, id, action, target, kind, (timeout_ms, attempts));
-                        }
-                        continue;
-                    }
-                }
-                query.open.remove(&id);
-            }
-        }
-        let is_done = |query: &OpenQuery| {
-            query.open.is_empty() || query.allows_partial_response() && query.until <= now.mono
-        };
-        let (done, open) = queries.into_iter().partition(is_done);
-        self.queries = open;
-        let done: Vec<OpenQuery> = done;
-        for query in done {
-            let capable = query
-                .capable
-                .iter()
-                .filter_map(|id| self.capability(id, &query.query));
-            let response = FencerResponse::Capable(self.incarnation, capable.collect());
-            out.send(&query.from, Message::Answer(query.query.ask, response));
-            self.recent
-                .record_offer(now.mono, query.from, query.query.target);
-        }
-    }
-
-    fn check_host(&self, now: Now, query: &OpenQuery, id: &RscId) -> HostCheckResult {
-        let Some(registered) = self.devices.get(id) else {
-            return HostCheckResult::No;
-        };
-        let (device, target) = (&registered.device, query.query.target.as_str());
-        let features = self.features_of(device);
-        let to_result = |to_result| {
-            if to_result {
-                HostCheckResult::Yes
-            } else {
-                HostCheckResult::No
-            }
-        };
-        let check = device.host_check(features);
-        if check == Some(HostCheck::StaticList) && !device.has_host(target) {
-            return HostCheckResult::No;
-        }
-        // The metadata determines the action, the host argument and who may run the device.
-        if !self.features.contains_key(&device.agent) {
-            return HostCheckResult::Wait;
-        }
-        let Some(check) = check else {
-            // A device cannot fence any node if its agent's metadata cannot be read.
-            return HostCheckResult::No;
-        };
-        let status = || match query.status.get(id) {
-            Some(capable) => to_result(*capable),
-            None => HostCheckResult::Status,
-        };
-        match check {
-            HostCheck::StaticList | HostCheck::None => HostCheckResult::Yes,
-            HostCheck::Status => status(),
-            HostCheck::DynamicList => {
-                let lists = |names: &[String]| to_result(device.is_listed(target, names));
-                let list_failed = query.list_failed.contains(id);
-                match &registered.listed {
-                    Some((at, names)) if list_failed || now.mono.since(*at) < LIST_CACHE_TTL_MS => {
-                        lists(names)
-                    }
-                    _ if !list_failed => HostCheckResult::List,
-                    _ if device.has_default_host_check() => status(),
-                    _ => HostCheckResult::No,
-                }
-            }
-        }
-    }
-
-    fn capability(&self, id: &RscId, query: &DeviceQuery) -> Option<Capability> {
-        let registered = self.devices.get(id)?;
-        let device = &registered.device;
-        let features = self.features_of(device);
-        let supports = |action: &str| features.is_some_and(|f| f.actions.contains(action));
-        let delays = device.delays_ms(query.target.as_str());
-        let all = [Action::Off, Action::Reboot, Action::On];
-        let timeout = |action: Action| {
-            let action_name = device.effective_action(action, features).as_str();
-            device.timeout_ms(action_name, query.timeout_ms)
-        };
-        Some(Capability {
-            device: id.clone(),
-            verified: registered.verified,
-            timeout_ms: all.map(|action| (action, timeout(action))).into(),
-            delay_ms: all
-                .map(|action| {
-                    (
-                        action,
-                        delay::max_delay_ms(action, PriorityDelay::None, delays),
-                    )
-                })
-                .into(),
-            unfences: device.provides_unfencing || features.is_some_and(|f| f.unfences),
-            supports_on: supports("on"),
-            on_target: features.is_some_and(|f| f.on_target.contains(query.action.as_str())),
-            reboot_is_off: device.reboot_is_off(),
-        })
-    }
-
     fn features_of(&self, device: &Device) -> Option<&FenceAgentFeatures> {
         self.features.get(&device.agent).and_then(Option::as_ref)
     }
@@ -847,14 +681,6 @@ impl Job {
 
     fn ready_at(&self) -> Mono {
         self.backoff.map_or(self.not_before, |(end, _)| end)
-    }
-}
-
-impl OpenQuery {
-    /// Whether a partial response may be sent. An empty response would wrongly say that no device
-    /// can fence the node, and unfencing needs the complete list.
-    fn allows_partial_response(&self) -> bool {
-        !self.capable.is_empty() && self.query.action != Action::On
     }
 }
 
