@@ -229,7 +229,7 @@ const MAX_EVENTS_PER_STEP: usize = 32;
 /// announces the new term arrives only after the election.
 ///
 /// Every agent run is registered in `registry_dir`, which should therefore be in memory.
-pub fn start_with_agent_registry(
+pub fn start(
     config: Config,
     newest_term: Arc<AtomicU64>,
     registry_dir: PathBuf,

@@ -174,8 +174,7 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
         ready: None,
     };
     let registry = runtime::agent_registry_path(&paths);
-    let (executor, reports) =
-        executor::driver::start_with_agent_registry(settings, Arc::default(), registry);
+    let (executor, reports) = executor::driver::start(settings, Arc::default(), registry);
     let (connections, incoming) = mpsc::channel(16);
     let (_listening, address) = listen(options, &keys, connections).await?;
     let shutdown_handle = ShutdownHandle::new();

@@ -73,7 +73,7 @@ impl Components {
             CertificateManager::start(raft.clone(), peers.clone(), keys.clone(), paths.clone())?;
         let containers =
             ContainerEnrollment::new(Arc::clone(&certificates), keys.clone(), raft.clone());
-        let (executor, executor_out) = executor::driver::start_with_agent_registry(
+        let (executor, executor_out) = executor::driver::start(
             executor_config(paths, config, raft, &guard_client, &containers),
             raft.highest_term(),
             runtime::agent_registry_path(paths),

@@ -69,8 +69,7 @@ impl Fixture {
             guard,
             ready: None,
         };
-        let (handle, out) =
-            start_with_agent_registry(config, Arc::default(), root.join("run/agents"));
+        let (handle, out) = start(config, Arc::default(), root.join("run/agents"));
         Self {
             dir,
             handle,
