@@ -13,6 +13,8 @@ mod thresholds;
 mod voter_leases;
 
 const T: Timing = Timing::NORMAL;
+/// A node that was lost gets a lease once the voters' refusals have ended.
+const REJOIN_MS: u64 = LeaseDurations::STANDARD.refusal_ms + 4 * T.renew_ms;
 
 /// A few nodes whose messages take one millisecond, with links that can be cut per pair.
 struct World {
@@ -337,7 +339,7 @@ fn node_that_cannot_receive_counts_as_unresponsive() {
     let lost = w.when(1, &Effect::Peer(NodeId(3), PeerState::Expired));
     assert!(lost.is_some(), "a node that cannot receive gets no lease");
     w.cannot_receive.clear();
-    w.run(2 * T.renew_ms);
+    w.run(REJOIN_MS);
     assert!(w.held(3));
     let incarnations = w.reported_incarnations(3);
     assert!(
@@ -350,15 +352,16 @@ fn node_that_cannot_receive_counts_as_unresponsive() {
 fn incarnation_lost_before_its_first_lease_ends() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2]);
-    w.run(2000);
+    w.run(12_000);
+    w.log.clear();
     w.elect(1, 1, &[3]);
-    w.run(3); // both nodes have heard each other; the grant is still in transit
+    w.run(3); // the nodes have heard each other, but the voters still refuse
     w.stopped.insert(3);
     w.run(3000);
     let lost = Effect::Peer(NodeId(3), PeerState::Expired);
     assert!(w.when(1, &lost).is_some());
     w.stopped.clear();
-    w.run(300);
+    w.run(REJOIN_MS);
     assert!(w.held(3));
     assert_eq!(w.reported_incarnations(3), [300, 301]);
 }
@@ -370,9 +373,9 @@ fn incarnation_without_any_grant_is_replaced() {
     w.run(500);
     w.step(1, Event::Condemned(NodeId(3), 300));
     w.elect(1, 1, &[3]);
-    w.run(T.suspect_ms - 50);
+    w.run(REJOIN_MS);
     assert!(!w.held(3));
-    w.run(300);
+    w.run(64 * T.renew_ms);
     assert!(w.held(3));
     assert_eq!(w.nodes[2].incarnation, 301);
 }
@@ -557,7 +560,7 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
     w.run(3_000);
     assert!(!may_keep(&w) && !w.held(3));
     w.cut.clear();
-    w.run(500);
+    w.run(REJOIN_MS);
     assert!(may_keep(&w) && w.held(3));
     assert!(
         w.when(1, &policy_reported(true)).is_none(),

@@ -68,7 +68,8 @@ mod tests {
     use crate::cib::Cib;
     use crate::terms::{NodeId, Term};
 
-    const CIB: &str = "<cib admin_epoch='0' epoch='1' num_updates='0'><configuration><crm_config>\
+    const CIB: &str = "<cib admin_epoch='0' epoch='1' num_updates='0' \
+        validate-with='pacemaker-4.0'><configuration><crm_config>\
         <cluster_property_set id='options'><nvpair id='limit' name='level-limit' value='1'/>\
         </cluster_property_set></crm_config><nodes/><resources/><constraints/></configuration>\
         <status><node_state id='1' expected='member' lets-go='true' watchdog-ms='5000'/>\

@@ -94,6 +94,7 @@ impl Cluster {
             uuid: Some(identity(1).cluster),
             members: Arc::new(ids().map(|id| (id, member(id))).collect()),
             next_id: NodeId(size + 1),
+            level: crate::raft::Level::MAX_SUPPORTED,
             ..State::default()
         };
         for id in 1..=size {
