@@ -37,7 +37,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] =
 /// The releases without an ownership record.
 const BELOW_LEVEL_3: [&str; 2] = ["d1bc13c", "e8396a7"];
 
-/// A cluster whose hosts have stored data. The node `hN` is on `hostN`.
+/// A cluster whose hosts have stored data. The node `hN` is on `hostN`, at 10.77.0.1N.
 struct Stored<'a> {
     cluster: Cluster<'a>,
     dir: PathBuf,
@@ -47,10 +47,12 @@ impl<'a> Stored<'a> {
     fn unpack(lab: &'a Lab, release: &str, kind: &str) -> Self {
         let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
         let dir = dir.join("tests/released").join(release).join(kind);
+        let cluster = Cluster::bootstrap_at(lab, None, |_| Vec::new()).unwrap();
         for (n, host) in (1..=3).zip(lab.names()) {
+            let add = format!("ip address add 10.77.0.1{n}/24 dev eth0");
+            assert_eq!(cluster.run(&host, &["sh", "-c", &add]).unwrap().code, 0);
             unpack_state(&dir.join(format!("h{n}.tar.gz")), &lab.disk(&host));
         }
-        let cluster = Cluster::bootstrap_at(lab, None, |_| Vec::new()).unwrap();
         Self { cluster, dir }
     }
 
