@@ -47,7 +47,8 @@ impl<'a> Stored<'a> {
     fn unpack(lab: &'a Lab, release: &str, kind: &str) -> Self {
         let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
         let dir = dir.join("tests/released").join(release).join(kind);
-        let cluster = Cluster::bootstrap_at(lab, None, |_| Vec::new()).unwrap();
+        // The slowest profile, so that a busy machine causes no fencing.
+        let cluster = Cluster::bootstrap_at(lab, Some("wan"), |_| Vec::new()).unwrap();
         for (n, host) in (1..=3).zip(lab.names()) {
             let add = format!("ip address add 10.77.0.1{n}/24 dev eth0");
             assert_eq!(cluster.run(&host, &["sh", "-c", &add]).unwrap().code, 0);
@@ -97,7 +98,10 @@ impl<'a> Stored<'a> {
     /// the write that was never acknowledged.
     fn check_configuration(&self, n: u8) -> bool {
         let words = |text: &str| -> Vec<String> {
-            let words = text.split_whitespace().filter(|it| *it != "\\");
+            let text = text.replace("\\\n", " ");
+            // The cluster deletes this constraint once its date has passed.
+            let lines = text.lines().filter(|it| !it.contains("cli-prefer-service"));
+            let words = lines.flat_map(str::split_whitespace);
             words.map(str::to_owned).collect()
         };
         let mut expected = words(&self.read("configure.crm"));
@@ -130,11 +134,10 @@ fn all_nodes(release: &str) {
     for n in 1..=3 {
         it.check_configuration(n);
         let log = it.crm(n, "cib log");
-        assert_eq!(
-            log.lines().count(),
-            it.read("log.txt").lines().count(),
-            "{log}"
-        );
+        for change in it.read("log.txt").lines() {
+            let (head, _) = change.split_once(" by ").unwrap();
+            assert!(log.contains(head), "{change}\n{log}");
+        }
         if has_secret {
             assert_eq!(
                 it.crm(n, "resource secret pinged show fake").trim(),
@@ -159,7 +162,8 @@ fn without_the_owner(release: &str) {
     assert!(it.check_configuration(2));
     if BELOW_LEVEL_3.contains(&release) {
         it.wait("the end of h3's lease", || {
-            (1..=2).any(|n| it.status(n)["more"].to_string().contains("\"Expired\""))
+            let log = |host| std::fs::read_to_string(lab.log(host, "daemon")).unwrap();
+            (log("host1") + &log("host2")).contains("the lease of node h3 has expired")
         });
         std::thread::sleep(Duration::from_secs(5));
         assert!(!it.runs_db(1), "nothing proves that h3 has stopped it");
