@@ -202,7 +202,8 @@ fn failed_servers_are_removed_and_restored() {
         "real_server 10.77.0.2 80 { weight 0;",
     );
     assert_eq!(agent(&lab, "web", "reload-agent", &alone).code, 0);
-    assert_eq!(until(&lab, &["host3"]).as_secs(), 0);
+    assert!(!answers(&lab, 4).contains(&"nobody".to_owned()));
+    until(&lab, &["host3"]);
     let broken = agent(
         &lab,
         "web",
