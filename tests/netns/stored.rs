@@ -145,6 +145,8 @@ fn all_nodes(release: &str) {
             );
         }
     }
+    // During office hours, this rule can leave the service without a node.
+    it.crm(1, "configure delete office");
     let vip = crate::cluster::VIP;
     it.wait("the service", || {
         it.crm(1, "status").contains("Promoted: [") && lab.holders(vip).len() == 1

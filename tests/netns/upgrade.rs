@@ -91,6 +91,8 @@ fn restore_a_released_backup() {
         let secret = cluster.crm(&host, &["resource", "secret", "pinged", "show", "fake"]);
         assert_eq!(secret.unwrap().trim(), "example", "{host}");
     }
+    // During office hours, this rule can leave the service without a node.
+    (cluster.crm("host1", &["configure", "delete", "office"])).unwrap();
     let is_promoted = || {
         let status = cluster.crm("host1", &["status"]).unwrap_or_default();
         status.contains("Promoted: [") && status.contains("(ocf:systole:Dummy):\t Started")
