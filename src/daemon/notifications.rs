@@ -127,7 +127,7 @@ impl Router {
                 }
             }
             // The driver has already responded to the client.
-            Effect::Answer(..) => {}
+            Effect::Respond(..) => {}
         }
     }
 

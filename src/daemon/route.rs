@@ -259,7 +259,7 @@ impl Router {
         // Otherwise the node would advertise a newer set than it uses, and could keep running on
         // leases from former voters.
         self.announced.voters = presence::VoterConfigId { term, index };
-        let event = presence::Event::Roll(self.announced.voters);
+        let event = presence::Event::VoterConfig(self.announced.voters);
         self.presence.send(event).await;
     }
 

@@ -72,8 +72,7 @@ impl Handle {
 
     /// Queues an event for alerting.
     pub fn notify(&self, event: AlertEvent) {
-        if let Err(mpsc::error::TrySendError::Full(_)) =
-            self.events.try_send(Event::Happened(event))
+        if let Err(mpsc::error::TrySendError::Full(_)) = self.events.try_send(Event::Raised(event))
         {
             tracing::warn!("alert queue is full; dropping an event");
         }

@@ -38,7 +38,7 @@ impl AlertDispatcher {
     pub fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Configured(cib) => self.cib = Some(cib),
-            Event::Happened(event) => self.on_alert_event(&event, effects),
+            Event::Raised(event) => self.on_alert_event(&event, effects),
             Event::Ended(receiver) => {
                 let Some(waiting) = self.running.get_mut(&receiver) else {
                     return;

@@ -28,7 +28,7 @@ fn machine() -> AlertDispatcher {
 }
 
 fn alert_event(kind: AlertKind) -> Event {
-    Event::Happened(AlertEvent {
+    Event::Raised(AlertEvent {
         at: "2024-05-06T07:08:09.012345678[UTC]".parse().unwrap(),
         node: "n1".into(),
         what: kind,

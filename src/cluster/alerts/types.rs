@@ -99,7 +99,7 @@ pub enum Event {
     /// The configuration changed.
     Configured(Cib),
     /// A cluster event occurred.
-    Happened(AlertEvent),
+    Raised(AlertEvent),
     /// This receiver's running call completed.
     Ended(String),
 }

@@ -122,13 +122,13 @@ async fn run(
             Input::Request(request, response) => {
                 last_ticket += 1;
                 clients.insert(last_ticket, response);
-                Event::Asked(last_ticket, request)
+                Event::Request(last_ticket, request)
             }
         };
         let mut effects = Vec::new();
         machine.step(now(), event, &mut effects);
         for effect in effects {
-            if let Effect::Answer(ticket, response) = effect {
+            if let Effect::Respond(ticket, response) = effect {
                 if let Some(client) = clients.remove(&ticket) {
                     // The client may have disconnected.
                     let _ = client.send(response);

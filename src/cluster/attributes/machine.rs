@@ -167,8 +167,8 @@ impl AttributeManager {
     pub fn step(&mut self, now: CurrentTime, event: Event, effects: &mut Vec<Effect>) {
         self.clock = self.clock.max(now.wall_ms);
         match event {
-            Event::Asked(ticket, request) => self.on_request(now, ticket, request, effects),
-            Event::Told(from, message) => self.on_peer_message(now, from, message),
+            Event::Request(ticket, request) => self.on_request(now, ticket, request, effects),
+            Event::Message(from, message) => self.on_peer_message(now, from, message),
             Event::Sent(to, delivered) => self.on_sent(now, to, delivered),
             Event::Cib(cib) => {
                 let before = std::mem::replace(&mut self.cib, cib);
@@ -202,7 +202,7 @@ impl AttributeManager {
                             why: reason,
                         }),
                     };
-                    effects.push(Effect::Answer(ticket, response));
+                    effects.push(Effect::Respond(ticket, response));
                 }
                 None => self.on_written(now.mono, id, result, effects),
             },
@@ -286,7 +286,7 @@ impl AttributeManager {
                 return self.update(now, ticket, update, effects);
             }
         };
-        effects.push(Effect::Answer(ticket, response));
+        effects.push(Effect::Respond(ticket, response));
     }
 
     fn query(&self, name: &str, node: Option<NodeName>, all: bool) -> AttributeResponse {
@@ -337,13 +337,13 @@ impl AttributeManager {
         let host = self.resolve_host(node);
         let Some(identity) = self.cib_location(&host) else {
             let refused = AttributeResponse::Refused(AttributeRejection::UnknownNode(host));
-            return effects.push(Effect::Answer(ticket, refused));
+            return effects.push(Effect::Respond(ticket, refused));
         };
         let names = match (&selector, self.matching_names(&selector)) {
             (_, Ok(names)) => names,
             (AttributeSelector::Name(name), Err(_)) => vec![name.clone()],
             (AttributeSelector::Pattern(_), Err(rejection)) => {
-                return effects.push(Effect::Answer(
+                return effects.push(Effect::Respond(
                     ticket,
                     AttributeResponse::Refused(rejection),
                 ));
@@ -391,7 +391,7 @@ impl AttributeManager {
             return effects.push(Effect::Write(id, command));
         }
         if wait == AckMode::Local {
-            return effects.push(Effect::Answer(ticket, AttributeResponse::Done));
+            return effects.push(Effect::Respond(ticket, AttributeResponse::Done));
         }
         self.waiting.push(PendingClientRequest {
             ticket,
@@ -804,7 +804,7 @@ impl AttributeManager {
                 AckMode::Cluster => self.is_replicated(key),
             });
             if done || request.until <= now {
-                effects.push(Effect::Answer(request.ticket, AttributeResponse::Done));
+                effects.push(Effect::Respond(request.ticket, AttributeResponse::Done));
             } else {
                 self.waiting.push(request);
             }

@@ -3,7 +3,7 @@
 //!
 //! Inputs: client `Request`s, peer `Message`s, CIB updates, changes of the writer.
 //!
-//! Outputs: `Effect::Send` to peers, `Effect::Write` to the CIB, `Effect::Answer` to clients.
+//! Outputs: `Effect::Send` to peers, `Effect::Write` to the CIB, `Effect::Respond` to clients.
 //!
 //! Side effects: none, except that `driver` reads the clock.
 

@@ -56,7 +56,7 @@ impl Node {
     }
 
     fn set(&mut self, name: &str, value: Option<&str>) -> Vec<Effect> {
-        self.step(Event::Asked(1, update(name, value)))
+        self.step(Event::Request(1, update(name, value)))
     }
 
     fn query(&mut self, name: &str, host: &str) -> Option<String> {
@@ -65,9 +65,11 @@ impl Node {
             node: Some(host.into()),
             all: false,
         };
-        match self.step(Event::Asked(9, request)).as_slice() {
-            [Effect::Answer(9, AttributeResponse::Values(values))] => Some(values[0].1.clone()),
-            [Effect::Answer(9, AttributeResponse::Refused(AttributeRejection::Unknown(_)))] => None,
+        match self.step(Event::Request(9, request)).as_slice() {
+            [Effect::Respond(9, AttributeResponse::Values(values))] => Some(values[0].1.clone()),
+            [Effect::Respond(9, AttributeResponse::Refused(AttributeRejection::Unknown(_)))] => {
+                None
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -159,13 +161,13 @@ fn update_is_acknowledged_after_write() {
         effects,
         [
             Effect::Changed(vec![changed]),
-            Effect::Answer(1, AttributeResponse::Done)
+            Effect::Respond(1, AttributeResponse::Done)
         ]
     );
     // An unchanged value is not written again.
     assert_eq!(
         node.set("a", Some("1")),
-        [Effect::Answer(1, AttributeResponse::Done)]
+        [Effect::Respond(1, AttributeResponse::Done)]
     );
 }
 
@@ -174,7 +176,7 @@ fn only_writer_writes_and_new_writer_flushes_all() {
     let mut node = Node::new(1);
     assert_eq!(node.set("a", Some("1")), []);
     let request = with(update("b", Some("2")), Some(60_000), false, false);
-    node.step(Event::Asked(2, request));
+    node.step(Event::Request(2, request));
     assert_eq!(writes(&node.step(Event::Writer(true))).len(), 2);
 }
 
@@ -183,10 +185,10 @@ fn only_writer_writes_and_new_writer_flushes_all() {
 fn dampening_waits_for_further_changes() {
     let mut node = Node::writer(1);
     let damp = |value| with(update("a", Some(value)), Some(5_000), false, false);
-    let done = [Effect::Answer(1, AttributeResponse::Done)];
-    assert_eq!(node.step(Event::Asked(1, damp("1"))), done);
+    let done = [Effect::Respond(1, AttributeResponse::Done)];
+    assert_eq!(node.step(Event::Request(1, damp("1"))), done);
     assert_eq!(node.tick(4_000), []);
-    assert_eq!(node.step(Event::Asked(1, damp("2"))), done);
+    assert_eq!(node.step(Event::Request(1, damp("2"))), done);
     assert_eq!(node.tick(4_000), []);
     assert_eq!(node.query("a", "n1").as_deref(), Some("2"));
     let written = writes(&node.tick(1_000));
@@ -197,11 +199,11 @@ fn dampening_waits_for_further_changes() {
 #[test]
 fn own_value_is_overdue_from_the_end_of_its_dampening_until_it_is_in_the_cib() {
     let mut node = Node::new(2);
-    node.step(Event::Asked(
+    node.step(Event::Request(
         1,
         with(update("p", Some("1")), None, false, true),
     ));
-    node.step(Event::Asked(
+    node.step(Event::Request(
         2,
         with(update("a", Some("1")), Some(5_000), false, false),
     ));
@@ -224,8 +226,8 @@ fn dampening_change_or_refresh_writes_immediately() {
     ] {
         let mut node = Node::writer(1);
         let request = with(update("a", Some("1")), Some(5_000), false, false);
-        assert_eq!(writes(&node.step(Event::Asked(1, request))), []);
-        let effects = node.step(Event::Asked(2, event.clone()));
+        assert_eq!(writes(&node.step(Event::Request(1, request))), []);
+        let effects = node.step(Event::Request(2, event.clone()));
         assert_eq!(writes(&effects).len(), 1, "{event:?}");
     }
     let unknown = Request::Dampen {
@@ -234,8 +236,8 @@ fn dampening_change_or_refresh_writes_immediately() {
     };
     let refused = AttributeResponse::Refused(AttributeRejection::Unknown("x".into()));
     assert_eq!(
-        Node::writer(1).step(Event::Asked(1, unknown)),
-        [Effect::Answer(1, refused)]
+        Node::writer(1).step(Event::Request(1, unknown)),
+        [Effect::Respond(1, refused)]
     );
 }
 
@@ -244,14 +246,14 @@ fn private_value_is_replicated_but_not_written() {
     let (mut one, mut two) = (Node::writer(1), Node::writer(2));
     one.step(Event::Cib(cib(&[1, 2])));
     one.step(Event::Sent(NodeId(2), true));
-    let effects = one.step(Event::Asked(
+    let effects = one.step(Event::Request(
         1,
         with(update("p", Some("x")), None, false, true),
     ));
     assert_eq!(writes(&effects), []);
     let sent = message(&effects);
     two.step(Event::Cib(cib(&[1, 2])));
-    assert_eq!(writes(&two.step(Event::Told(NodeId(1), sent))), []);
+    assert_eq!(writes(&two.step(Event::Message(NodeId(1), sent))), []);
     assert_eq!(two.query("p", "n1").as_deref(), Some("x"));
     assert_eq!(two.query("p", "n2"), None);
 }
@@ -274,7 +276,7 @@ fn newer_change_wins_regardless_of_arrival_order() {
                 cells: vec![cell],
                 ..Message::default()
             };
-            node.step(Event::Told(NodeId(2), message));
+            node.step(Event::Message(NodeId(2), message));
         }
         assert_eq!(node.query("a", "n2").as_deref(), Some("new"));
     }
@@ -300,9 +302,9 @@ fn client_can_wait_for_all_nodes() {
     if let Request::Update { wait, .. } = &mut request {
         *wait = AckMode::Cluster;
     }
-    let effects = node.step(Event::Asked(3, request));
+    let effects = node.step(Event::Request(3, request));
     assert!(matches!(effects.as_slice(), [Effect::Send(NodeId(2), _)]));
-    let done = [Effect::Answer(3, AttributeResponse::Done)];
+    let done = [Effect::Respond(3, AttributeResponse::Done)];
     assert_eq!(node.step(Event::Sent(NodeId(2), true)), done);
 }
 
@@ -318,14 +320,14 @@ fn values_of_departed_node_are_dropped() {
         ));
     }
     let sent = message(&two.set("a", Some("1")));
-    assert_eq!(writes(&one.step(Event::Told(NodeId(2), sent))).len(), 1);
+    assert_eq!(writes(&one.step(Event::Message(NodeId(2), sent))).len(), 1);
     one.step(Event::Cib(cib(&[1])));
     assert_eq!(one.query("a", "n2"), None);
     // The node rejoins and resends its own values.
     let rejoin_effects = one.step(Event::Cib(cib(&[1, 2])));
-    two.step(Event::Told(NodeId(1), message(&rejoin_effects)));
+    two.step(Event::Message(NodeId(1), message(&rejoin_effects)));
     let retried = message(&two.step(Event::Sent(NodeId(1), true)));
-    one.step(Event::Told(NodeId(2), retried));
+    one.step(Event::Message(NodeId(2), retried));
     assert_eq!(one.query("a", "n2").as_deref(), Some("1"));
 }
 
@@ -341,7 +343,7 @@ fn values_of_a_previous_boot_are_not_written_back() {
     two.step(in_boot("1"));
     two.step(Event::Sent(NodeId(1), true));
     let sent = message(&two.set("master-db", Some("100")));
-    let (id, _) = writes(&one.step(Event::Told(NodeId(2), sent))).remove(0);
+    let (id, _) = writes(&one.step(Event::Message(NodeId(2), sent))).remove(0);
     one.step(Event::Written(id, Ok(())));
     let effects = one.step(in_boot("2"));
     assert_eq!(writes(&effects), []);
@@ -355,13 +357,13 @@ fn new_incarnation_drops_previous_values() {
     let mut two = Node::new(2);
     two.step(Event::Cib(cib(&[1, 2])));
     two.step(Event::Sent(NodeId(1), true));
-    node.step(Event::Told(NodeId(2), message(&two.set("a", Some("1")))));
+    node.step(Event::Message(NodeId(2), message(&two.set("a", Some("1")))));
     assert_eq!(node.query("a", "n2").as_deref(), Some("1"));
     let restarted = Message {
         born: 77,
         ..Message::default()
     };
-    node.step(Event::Told(NodeId(2), restarted));
+    node.step(Event::Message(NodeId(2), restarted));
     assert_eq!(node.query("a", "n2"), None);
 }
 
@@ -372,7 +374,7 @@ fn delayed_message_of_an_earlier_incarnation_does_not_replace_current_values() {
         two.step(Event::Cib(cib(&[1, 2])));
         two.step(Event::Sent(NodeId(1), true));
         let sent = message(&two.set("a", Some(value)));
-        Event::Told(NodeId(2), Message { born, ..sent })
+        Event::Message(NodeId(2), Message { born, ..sent })
     };
     let receiver = || {
         let mut node = Node::new(1);
@@ -442,7 +444,7 @@ fn increments_use_old_value_and_patterns_match_existing_names() {
     {
         *selector = AttributeSelector::Pattern("^ping-".into());
     }
-    node.step(Event::Asked(1, request));
+    node.step(Event::Request(1, request));
     for (name, value) in [("ping-a", "5"), ("ping-b", "5"), ("other", "4")] {
         assert_eq!(node.query(name, "localhost").as_deref(), Some(value));
     }
@@ -462,7 +464,7 @@ fn fail_counts_are_updated_directly_in_cib() {
         assert_eq!(value, Some(expected));
     }
     let done = node.step(Event::Written(written[0].0, Ok(())));
-    assert_eq!(done, [Effect::Answer(1, AttributeResponse::Done)]);
+    assert_eq!(done, [Effect::Respond(1, AttributeResponse::Done)]);
     node.step(Event::Cib(cib));
     assert_eq!(
         node.query("fail-count-r#start_0", "n1").as_deref(),
@@ -496,8 +498,8 @@ fn rejects_unknown_node() {
     }
     let refused = AttributeResponse::Refused(AttributeRejection::UnknownNode("nobody".into()));
     assert_eq!(
-        Node::writer(1).step(Event::Asked(1, request)),
-        [Effect::Answer(1, refused)]
+        Node::writer(1).step(Event::Request(1, request)),
+        [Effect::Respond(1, refused)]
     );
 }
 

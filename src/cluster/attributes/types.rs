@@ -66,9 +66,9 @@ pub type WriteId = u64;
 #[derive(Debug, Clone)]
 pub enum Event {
     /// A client request.
-    Asked(Ticket, Request),
+    Request(Ticket, Request),
     /// A message from a peer.
-    Told(NodeId, Message),
+    Message(NodeId, Message),
     /// Whether a sent message was delivered.
     Sent(NodeId, bool),
     /// The CIB changed.
@@ -109,7 +109,7 @@ pub enum Effect {
     /// Write to the CIB; the result is reported as [`Event::Written`].
     Write(WriteId, Command),
     /// Respond to a client.
-    Answer(Ticket, AttributeResponse),
+    Respond(Ticket, AttributeResponse),
     /// These values were written to the CIB.
     Changed(Vec<AttributeChange>),
 }

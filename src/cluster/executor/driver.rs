@@ -475,7 +475,7 @@ impl ExecutorDriver {
                         undelivered.insert(stop.rsc.clone(), (guard, stop));
                     }
                 }
-                Effect::Gone(rsc) => {
+                Effect::Stopped(rsc) => {
                     self.local.set_may_run(&rsc, false);
                     self.failure_watch.end(&rsc);
                     if let Some(guard) = &self.guard {

@@ -192,7 +192,7 @@ impl CachedResourceHistory {
             MayRun::Yes(stop) if !stop.agent.is_fencing() && !stop.agent.is_connection() => {
                 effects.push(Effect::MayRun(stop.clone()));
             }
-            MayRun::No => effects.push(Effect::Gone(rsc.clone())),
+            MayRun::No => effects.push(Effect::Stopped(rsc.clone())),
             _ => {}
         }
     }

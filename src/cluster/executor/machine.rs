@@ -172,7 +172,7 @@ impl Machine {
                     self.drop_older_terms(effects);
                 }
             }
-            Event::Alone => {
+            Event::QuorumLost => {
                 self.is_isolated = true;
                 // Stop tracking unrecorded stops: the cluster's plans no longer apply, and all
                 // known results are reported again below.
@@ -180,10 +180,10 @@ impl Machine {
                 self.drop_queued_commands(effects);
                 self.report_known_results(effects);
             }
-            Event::Tell => self.report_known_results(effects),
+            Event::ReportAll => self.report_known_results(effects),
             // The guard may remove a suspended address, which is no failure.
-            Event::Look(rsc) if self.suspended.contains_key(&rsc) => {}
-            Event::Look(rsc) => self.make_monitors_due(now, &rsc),
+            Event::MonitorNow(rsc) if self.suspended.contains_key(&rsc) => {}
+            Event::MonitorNow(rsc) => self.make_monitors_due(now, &rsc),
             Event::Leaving => self.leaving = true,
             Event::KillAll => self.kill_all(effects),
             Event::StopNow(addresses) => {

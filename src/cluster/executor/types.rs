@@ -229,7 +229,7 @@ pub enum Event {
     Lease(Mono),
     /// The node now acts without quorum. Its local CIB may lack recent results, so the executor
     /// reports all known results again. It also drops the queued commands that need a lease.
-    Alone,
+    QuorumLost,
     /// This node is shutting down and rejects further starts.
     Leaving,
     /// The stop deadline of a node without quorum has passed: kill all resource processes and drop
@@ -252,9 +252,9 @@ pub enum Event {
     /// no instance number.
     Interrupt(Vec<RscId>),
     /// Report all known results, which the coordinator may have missed.
-    Tell,
+    ReportAll,
     /// A resource's state is known to have changed: run its recurring operations now.
-    Look(RscId),
+    MonitorNow(RscId),
     /// A timer expired.
     Tick,
 }
@@ -286,7 +286,7 @@ pub enum Effect {
     /// while that agent runs.
     MayRun(Invocation),
     /// A resource is known to be stopped on this node.
-    Gone(RscId),
+    Stopped(RscId),
 }
 
 /// A report for the daemon. Reports are written in order.

@@ -381,7 +381,7 @@ impl Machine {
             if self.authority_inputs.leaving_without_cluster {
                 self.cib = coordinator::with_all_resources_stopped(&self.cib);
             }
-            effects.push(Effect::Executor(executor::Event::Alone));
+            effects.push(Effect::Executor(executor::Event::QuorumLost));
             self.interrupt_starts(now, effects);
         } else if !is_isolated && self.uses_overlay && !seeded(Bug::OverlayKept) {
             self.uses_overlay = false;

@@ -41,14 +41,14 @@ impl LeaseRequest {
     pub(super) fn event(self) -> Event {
         let Self(heartbeat, progress) = self;
         progress::record(heartbeat.node, heartbeat.life, progress);
-        Event::Question(heartbeat)
+        Event::Heartbeat(heartbeat)
     }
 }
 
 impl LeaseResponse {
     pub(super) fn event(self, from: NodeId) -> Event {
         match self {
-            Self::VoterResponse(response) => Event::Answer {
+            Self::VoterResponse(response) => Event::Response {
                 from,
                 answer: response,
             },

@@ -246,7 +246,7 @@ async fn run(
             () = tokio::time::sleep(machine.wake_at(now).wait_from(now)) => Event::Tick,
         };
         let now = Mono::now();
-        if let Event::Question(heartbeat) = &event
+        if let Event::Heartbeat(heartbeat) = &event
             && !admit_boot(
                 boots.entry(heartbeat.node).or_default(),
                 heartbeat,
@@ -265,12 +265,12 @@ async fn run(
         let voter_config = VoterConfigId { term, index };
         if voter_config != seen_voter_config {
             seen_voter_config = voter_config;
-            machine.step(now, Event::RollSeen(voter_config), &mut effects);
+            machine.step(now, Event::VoterConfigLogged(voter_config), &mut effects);
         }
-        if let Event::Answer { from, answer } = &event {
+        if let Event::Response { from, answer } = &event {
             paths.record_response(*from, answer.number);
         }
-        if let Event::HungUp(node) = event
+        if let Event::ConnectionClosed(node) = event
             && probes.get(&node).is_none_or(|task| task.is_finished())
         {
             let probe =
@@ -283,7 +283,7 @@ async fn run(
         let mut for_daemon = Vec::new();
         for effect in effects.drain(..) {
             match effect {
-                Effect::Question(to, heartbeat) => {
+                Effect::SendHeartbeat(to, heartbeat) => {
                     paths.send_heartbeat(
                         now,
                         to,
@@ -291,10 +291,10 @@ async fn run(
                         &LeaseRequest(heartbeat, progress.own()),
                     );
                 }
-                Effect::Reply(to, response) => {
+                Effect::SendResponse(to, response) => {
                     links::send_response(to, &LeaseResponse::VoterResponse(response))
                 }
-                Effect::Note(record) => {
+                Effect::PersistRecord(record) => {
                     let writing =
                         persist_voter_record(settings.notebook.clone(), record, events.clone());
                     tokio::task::spawn_local(writing);
@@ -384,5 +384,5 @@ async fn persist_voter_record(
         }
         tokio::time::sleep(PERSIST_RETRY_INTERVAL).await;
     }
-    let _ = events.send(Event::Noted).await;
+    let _ = events.send(Event::RecordPersisted).await;
 }

@@ -235,7 +235,7 @@ async fn serve(
         session.expire();
     }
     if result.as_ref().is_err_and(is_closed_by_peer) {
-        let _ = events.send(Event::HungUp(node)).await;
+        let _ = events.send(Event::ConnectionClosed(node)).await;
     }
     INCOMING.with_borrow_mut(|incoming| {
         if let Some(paths) = incoming.get_mut(&node) {
@@ -318,7 +318,7 @@ pub(super) fn spawn_link(
                     }
                 };
                 if is_closed_by_peer(&ended) {
-                    let _ = events.send(Event::HungUp(to)).await;
+                    let _ = events.send(Event::ConnectionClosed(to)).await;
                 }
             });
             loop {

@@ -154,30 +154,34 @@ impl Machine {
                 }
             }
             Event::TermSeen(term) => self.adopt_term(now, term),
-            Event::Roll(voter_config) => self.quorum.set_voter_config(voter_config),
-            Event::RollSeen(voter_config) => self.quorum.logged_voter_config = voter_config,
+            Event::VoterConfig(voter_config) => self.quorum.set_voter_config(voter_config),
+            Event::VoterConfigLogged(voter_config) => {
+                self.quorum.logged_voter_config = voter_config
+            }
             Event::TermApplied(term) => self.quorum.applied_term = term,
-            Event::Noted => self.quorum.on_record_persisted(),
-            Event::Fenced(fenced) => self.quorum.has_fence_device = fenced,
-            Event::Question(heartbeat) if self.is_excluded(heartbeat.node) => {}
-            Event::Question(heartbeat) => self.on_heartbeat(now, heartbeat, effects),
-            Event::Answer {
+            Event::RecordPersisted => self.quorum.on_record_persisted(),
+            Event::Fenceable(fenced) => self.quorum.has_fence_device = fenced,
+            Event::Heartbeat(heartbeat) if self.is_excluded(heartbeat.node) => {}
+            Event::Heartbeat(heartbeat) => self.on_heartbeat(now, heartbeat, effects),
+            Event::Response {
                 from,
                 answer: response,
             } => self.on_voter_response(now, from, &response),
-            Event::HungUp(node) => {
+            Event::ConnectionClosed(node) => {
                 self.daemon_exits.insert(node, now);
             }
-            Event::Gone(node) => {
+            Event::HostDown(node) => {
                 self.daemon_exits.remove(&node);
             }
-            Event::Condemned(node, peer_incarnation) if node == self.me => {
+            Event::IncarnationFenced(node, peer_incarnation) if node == self.me => {
                 if peer_incarnation == self.incarnation {
                     self.stopping_until = now.plus(self.timing.stop_deadline_ms);
                 }
             }
-            Event::Condemned(node, incarnation) => self.quorum.mark_fenced(node, incarnation),
-            Event::Pledge(expiry_policy) => self.expiry_policy = Some(expiry_policy),
+            Event::IncarnationFenced(node, incarnation) => {
+                self.quorum.mark_fenced(node, incarnation)
+            }
+            Event::ExpiryPolicy(expiry_policy) => self.expiry_policy = Some(expiry_policy),
             Event::Startup(startup) => self.startup = startup,
             Event::LossTimeout(loss_ms) => self.loss_ms = loss_ms,
             Event::ShortLeases(nodes) => self.quorum.short_leases = nodes,
@@ -280,7 +284,7 @@ impl Machine {
         self.track_long_leases(now);
         self.run_failure_detector(now, effects);
         self.send_heartbeats(now, effects);
-        effects.extend(self.quorum.next_record(now).map(Effect::Note));
+        effects.extend(self.quorum.next_record(now).map(Effect::PersistRecord));
         self.check_lease(now, effects);
     }
 

@@ -21,7 +21,7 @@ use crate::terms::NodeId;
 const CONNECT_ATTEMPTS: u32 = 3;
 
 /// Probes a node whose kernel has closed a connection. Probing continues during the extra time that
-/// the node gets to restart its daemon. Sends `Event::Gone` if the machine stops responding.
+/// the node gets to restart its daemon. Sends `Event::HostDown` if the machine stops responding.
 pub(super) async fn probe_node(
     node: NodeId,
     addresses: Vec<SocketAddr>,
@@ -36,7 +36,7 @@ pub(super) async fn probe_node(
                 peer = %node,
                 "node {node} closed its connection and no longer responds to TCP probes"
             );
-            let _ = events.send(Event::Gone(node)).await;
+            let _ = events.send(Event::HostDown(node)).await;
             return;
         }
         sleep(Duration::from_millis(timing.renew_ms)).await;

@@ -135,24 +135,24 @@ pub enum Event {
     },
     /// Identifies the voter configuration of the last [`Event::Leadership`]. Always sent after that
     /// event.
-    Roll(VoterConfigId),
+    VoterConfig(VoterConfigId),
     /// The newest voter configuration in this node's log. Like a new term, it is reported before
     /// the entry is acknowledged to the leader. From now on this voter promises nothing to nodes
     /// that know only older configurations.
-    RollSeen(VoterConfigId),
-    /// This node has applied an entry of this term. Sent after the [`Event::Roll`] of any voter
+    VoterConfigLogged(VoterConfigId),
+    /// This node has applied an entry of this term. Sent after the [`Event::VoterConfig`] of any voter
     /// configuration that precedes the entry.
     #[doc(hidden)]
     TermApplied(Term),
-    /// The last [`Effect::Note`] is on disk.
-    Noted,
+    /// The last [`Effect::PersistRecord`] is on disk.
+    RecordPersisted,
     /// Whether a fence device can prove the loss of this node. If so, its leases may be long,
     /// because recovery does not wait for them to expire.
-    Fenced(bool),
+    Fenceable(bool),
     /// This voter received a heartbeat.
-    Question(QuorumHeartbeat),
+    Heartbeat(QuorumHeartbeat),
     /// A voter responded to this node's heartbeat.
-    Answer {
+    Response {
         /// The voter.
         from: NodeId,
         /// The response.
@@ -164,16 +164,16 @@ pub enum Event {
     /// peer's guard process stops the resources when the lease expires, unless a new daemon is
     /// running by then. If the old daemon is in fact still running, this event only extends the
     /// suspicion timeout. The extension ends when the next heartbeat arrives on another connection.
-    HungUp(NodeId),
+    ConnectionClosed(NodeId),
     /// After a closed connection, the peer's kernel no longer responds to TCP probes: the machine
     /// itself is down.
-    Gone(NodeId),
+    HostDown(NodeId),
     /// On the leader: this incarnation of a node was fenced and gets no further lease, whatever it
     /// sends. If the node is in fact still running, it stops its resources and rejoins with a new
     /// incarnation. This also applies when the fenced node is the leader itself.
-    Condemned(NodeId, u64),
+    IncarnationFenced(NodeId, u64),
     /// Sets this node's lease-expiry policy.
-    Pledge(LeaseExpiryPolicy),
+    ExpiryPolicy(LeaseExpiryPolicy),
     /// How this daemon started. Sent before the first [`Event::Leadership`].
     Startup(Startup),
     /// Sets the loss timeout, in milliseconds. Without this event, a suspected node counts as lost
@@ -192,12 +192,12 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Send a heartbeat to a voter.
-    Question(NodeId, QuorumHeartbeat),
+    SendHeartbeat(NodeId, QuorumHeartbeat),
     /// Respond to a heartbeat.
-    Reply(NodeId, VoterResponse),
-    /// Replace the voter record on disk and confirm with [`Event::Noted`]. No other record is
+    SendResponse(NodeId, VoterResponse),
+    /// Replace the voter record on disk and confirm with [`Event::RecordPersisted`]. No other record is
     /// emitted before the confirmation. The next daemon reads the record at startup.
-    Note(VoterRecord),
+    PersistRecord(VoterRecord),
     /// This node may run resources in this incarnation until the given time, or longer if the lease
     /// is renewed.
     LeaseHeld(Mono, u64),
@@ -206,7 +206,7 @@ pub enum Effect {
     /// On the leader: a node's state changed. The leader also reports itself, always as alive.
     Peer(NodeId, PeerState),
     /// On the leader: the lease-expiry policy of a node, which may be the leader itself.
-    Pledged(NodeId, LeaseExpiryPolicy),
+    PeerExpiryPolicy(NodeId, LeaseExpiryPolicy),
     /// On the leader: contact with a majority was gained or lost.
     Majority(bool),
     /// On the leader: how a node's incarnation began. Precedes the [`Effect::Peer`] that reports it

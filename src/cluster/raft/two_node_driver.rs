@@ -214,7 +214,7 @@ impl TwoNode {
         let before = protocol.machine.phase();
         let mut effects = Vec::new();
         let is_peer_sole = match &event {
-            Event::Asked(hello) | Event::Answered(hello) => {
+            Event::PeerRequest(hello) | Event::PeerResponse(hello) => {
                 Some(hello.state == ReportedState::Sole)
             }
             _ => None,
@@ -506,7 +506,7 @@ impl Inner {
         // This event is never rejected.
         let _ = self
             .two_node
-            .step(&mut protocol, Event::Seated(now.0, now.1));
+            .step(&mut protocol, Event::VotersChanged(now.0, now.1));
     }
 
     /// Returns whether node `id` responded recently; always true outside two-node mode. An
@@ -559,7 +559,7 @@ impl Inner {
                     .fetch_max(Mono::now().0, Ordering::Relaxed);
                 return Reply::Refused("a fence device may still act".into());
             }
-            self.record_peer_hello(&mut protocol, Event::Asked(hello), hello);
+            self.record_peer_hello(&mut protocol, Event::PeerRequest(hello), hello);
         }
         Reply::Hello(self.own_hello(&protocol))
     }
@@ -575,7 +575,7 @@ impl Inner {
             protocol.departure = Departure::ThisNode;
         }
         let incarnation = protocol.machine.peer_incarnation();
-        let is_request = matches!(event, Event::Asked(_));
+        let is_request = matches!(event, Event::PeerRequest(_));
         let _ = self.two_node.step(protocol, event);
         protocol.watch.restarted_at.take_if(|_| is_request);
         if protocol.machine.peer_incarnation() == incarnation {
@@ -612,14 +612,14 @@ impl Inner {
             .fetch_max(Mono::now().0, Ordering::Relaxed);
         if number > protocol.answered && !protocol.machine.withholds(hello) {
             protocol.answered = number;
-            self.record_peer_hello(&mut protocol, Event::Answered(hello), hello);
+            self.record_peer_hello(&mut protocol, Event::PeerResponse(hello), hello);
         }
         true
     }
 
     async fn perform_effect(self: &Arc<Self>, effect: Effect) {
         match effect {
-            Effect::Say(text) => tracing::warn!("two-node mode: {text}"),
+            Effect::Log(text) => tracing::warn!("two-node mode: {text}"),
             Effect::Fence(number) => {
                 let (peer, led) = {
                     let protocol = self.two_node.lock_state();
@@ -649,7 +649,7 @@ impl Inner {
                     }
                 }
             }
-            Effect::GoOnAlone => {
+            Effect::ContinueAlone => {
                 if let Err(e) = self.continue_alone().await {
                     tracing::error!(error = %e, "failed to continue as the sole voter: {e}");
                     self.instances.finish_restart(None);

@@ -505,7 +505,7 @@ impl Driver {
                 self.settings.executor.send(ended).await;
             }
             Effect::MonitorNow => {
-                let monitor = executor::Event::Look(rsc.clone());
+                let monitor = executor::Event::MonitorNow(rsc.clone());
                 self.settings.executor.send(monitor).await;
             }
             Effect::DeleteHistory => {

@@ -19,7 +19,7 @@ impl Service {
     pub(super) async fn handle_peer_call(&self, from: NodeId, call: PeerCall) -> PeerResponse {
         match call {
             PeerCall::Attributes(message) => {
-                let event = attributes::Event::Told(from, message);
+                let event = attributes::Event::Message(from, message);
                 self.attributes.send(event).await;
                 PeerResponse::encode_reply::<attributes::Message>(&())
             }

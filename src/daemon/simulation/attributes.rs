@@ -50,7 +50,7 @@ impl World {
                     let event = node::Event::Attributes(id, command);
                     self.schedule_daemon_event(n, 0, DaemonEvent::Node(event));
                 }
-                Effect::Answer(..) | Effect::Changed(_) => {}
+                Effect::Respond(..) | Effect::Changed(_) => {}
             }
         }
     }
@@ -73,7 +73,7 @@ impl World {
             private: false,
             wait: AckMode::Local,
         };
-        let event = Event::Asked(self.next_id(), request);
+        let event = Event::Request(self.next_id(), request);
         self.schedule_daemon_event(n, 0, DaemonEvent::Attributes(event));
     }
 

@@ -159,7 +159,9 @@ impl World {
             )) => {
                 self.record_incarnation(n, node_index(*id), *incarnation);
             }
-            Effect::Executor(executor::Event::Alone) => self.nodes[n].isolated_since = self.now,
+            Effect::Executor(executor::Event::QuorumLost) => {
+                self.nodes[n].isolated_since = self.now
+            }
             Effect::Executor(executor::Event::Command(command)) => {
                 self.record_command(n, n, command)
             }
@@ -246,13 +248,13 @@ impl World {
         }
         for effect in effects {
             match effect {
-                presence::Effect::Question(to, heartbeat) => {
+                presence::Effect::SendHeartbeat(to, heartbeat) => {
                     self.send(n, node_index(to), NetMessage::Heartbeat(heartbeat));
                 }
-                presence::Effect::Reply(to, response) => {
+                presence::Effect::SendResponse(to, response) => {
                     self.send(n, node_index(to), NetMessage::VoterResponse(response));
                 }
-                presence::Effect::Note(voter_record) => {
+                presence::Effect::PersistRecord(voter_record) => {
                     // If the daemon exits before the confirmation, the write may or may not have
                     // reached the disk.
                     if self.random_below(2) == 0 {
@@ -340,7 +342,7 @@ impl World {
                         self.tell_guard(n, GuardMessage::MayRun(StopCall::from(&stop)));
                     }
                 }
-                Effect::Gone(rsc) => {
+                Effect::Stopped(rsc) => {
                     let daemon = &mut self.nodes[n].daemon;
                     daemon.is_may_run_changed |= daemon.may_run.remove(&rsc);
                     self.tell_guard(n, GuardMessage::Gone(rsc));

@@ -112,14 +112,14 @@ impl World {
             }
             NetMessage::Disconnected => {
                 replica.on_disconnected(from);
-                self.step_presence(n, presence::Event::HungUp(from));
+                self.step_presence(n, presence::Event::ConnectionClosed(from));
             }
             NetMessage::Heartbeat(heartbeat) => {
-                self.step_presence(n, presence::Event::Question(heartbeat))
+                self.step_presence(n, presence::Event::Heartbeat(heartbeat))
             }
             NetMessage::VoterResponse(answer) => {
                 self.record_heartbeat_response(n, from);
-                self.step_presence(n, presence::Event::Answer { from, answer })
+                self.step_presence(n, presence::Event::Response { from, answer })
             }
             NetMessage::Execute {
                 id,
@@ -149,7 +149,7 @@ impl World {
                 self.step_fencer(n, fencer::Event::Message(name, *message));
             }
             NetMessage::Attributes(id, message) => {
-                self.step_attributes(n, attributes::Event::Told(from, message));
+                self.step_attributes(n, attributes::Event::Message(from, message));
                 self.send(n, node_index(from), NetMessage::AttributesReceived(id));
             }
             NetMessage::AttributesReceived(id) => self.on_attributes_sent(n, id, true),

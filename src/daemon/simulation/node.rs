@@ -415,7 +415,7 @@ impl World {
             DaemonEvent::FenceAgentEnds(run, result) => self.finish_fence_agent(n, run, result),
             DaemonEvent::VoterRecordWritten(voter_record) => {
                 self.nodes[n].voter_record = Some(voter_record);
-                self.step_presence(n, presence::Event::Noted);
+                self.step_presence(n, presence::Event::RecordPersisted);
             }
             DaemonEvent::FencingWritten(write, is_accepted) => {
                 self.trace(format_args!("{} {write:?}: {is_accepted}", n + 1));

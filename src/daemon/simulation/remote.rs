@@ -165,7 +165,7 @@ impl World {
                 self.schedule_daemon_event(n, 0, DaemonEvent::Executor(ended));
             }
             Effect::MonitorNow => {
-                let monitor = executor::Event::Look(RscId::from(REMOTE_NODE));
+                let monitor = executor::Event::MonitorNow(RscId::from(REMOTE_NODE));
                 self.schedule_daemon_event(n, 0, DaemonEvent::Executor(monitor));
             }
             Effect::DeleteHistory => {

@@ -163,7 +163,10 @@ impl World {
         if std::mem::replace(&mut self.nodes[n].view.newest_voters, newest_voters) != newest_voters
         {
             let (term, index) = newest_voters;
-            self.step_presence(n, presence::Event::RollSeen(VoterConfigId { term, index }));
+            self.step_presence(
+                n,
+                presence::Event::VoterConfigLogged(VoterConfigId { term, index }),
+            );
             self.on_membership_entry(n);
         }
         self.deliver_changes(n);
@@ -283,7 +286,10 @@ impl World {
         view.voters.clone_from(&voters);
         view.announced_voters = VoterConfigId { term, index };
         self.step_node(n, Event::Leadership(leadership, voters));
-        self.step_presence(n, presence::Event::Roll(VoterConfigId { term, index }));
+        self.step_presence(
+            n,
+            presence::Event::VoterConfig(VoterConfigId { term, index }),
+        );
         // A voter may grant a lease and fail before the next periodic sample.
         self.update_majority_contact(n);
         self.check_single_sole_voter(n);

@@ -88,7 +88,7 @@ impl BalancerParams {
     /// Returns the initial kernel table.
     pub(super) fn table(&self, name: &str) -> Option<Table> {
         let mut effects = Vec::new();
-        let event = Event::Wanted {
+        let event = Event::Configured {
             name: name.to_owned(),
             service: Arc::clone(&self.service),
             drained: self.drained.clone(),

@@ -66,11 +66,11 @@ pub enum SyncGroupState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The interface can carry the addresses.
-    Fit,
+    InterfaceUsable,
     /// The interface is unusable, for this reason.
-    Unfit(String),
+    InterfaceUnusable(String),
     /// A valid advert arrived from another speaker.
-    Heard {
+    Advert {
         /// Sender address.
         from: IpAddr,
         /// Sender's priority; 0 means that it is resigning.
@@ -81,11 +81,11 @@ pub enum Event {
     /// Another host answered a probe for one of the addresses.
     Claimed(Mac),
     /// The deadline from [`Machine::wake_us`] has passed.
-    Woke,
+    Tick,
     /// Settings changed.
     Configured(Settings),
     /// The state of the sync group changed.
-    Others(SyncGroupState),
+    SyncGroup(SyncGroupState),
     /// The cluster's previous speaker was master and has handed over to this one.
     Inherited,
     /// The speaker stops, and an external peer should take over.
@@ -100,13 +100,13 @@ pub enum Effect {
     /// Send an advert with this priority.
     Advertise(u8),
     /// Add the addresses.
-    Take,
+    AddAddresses,
     /// Remove the addresses.
-    Drop,
+    RemoveAddresses,
     /// Announce the addresses to the network.
     Announce,
     /// Probe the network for the addresses.
-    Ask,
+    Probe,
 }
 
 /// A master whose adverts are received.
@@ -236,7 +236,7 @@ impl Machine {
         &self.settings
     }
 
-    /// When [`Event::Woke`] is due.
+    /// When [`Event::Tick`] is due.
     pub fn wake_us(&self) -> Option<u64> {
         match self.state {
             State::Fault(_) | State::Ended => None,
@@ -258,16 +258,16 @@ impl Machine {
         if self.state == State::Master && self.has_stalled(now_us) {
             // This master stalled, so a peer has taken over or is about to. Return to backup and
             // listen first.
-            effects.push(Effect::Drop);
+            effects.push(Effect::RemoveAddresses);
             self.become_backup(now_us, None, 1);
         }
         match event {
-            Event::Fit => {
+            Event::InterfaceUsable => {
                 if matches!(self.state, State::Fault(_)) {
                     self.join_election(now_us, effects);
                 }
             }
-            Event::Unfit(reason) => {
+            Event::InterfaceUnusable(reason) => {
                 self.resign(true, effects);
                 self.state = State::Fault(reason);
             }
@@ -294,9 +294,9 @@ impl Machine {
                     self.become_master(now_us, effects);
                 }
             }
-            Event::Others(group_state) => self.follow_sync_group(now_us, group_state, effects),
+            Event::SyncGroup(group_state) => self.follow_sync_group(now_us, group_state, effects),
             Event::Claimed(mac) => self.on_address_claimed(now_us, mac),
-            Event::Heard {
+            Event::Advert {
                 from,
                 priority,
                 interval_us,
@@ -310,7 +310,7 @@ impl Machine {
                     State::Fault(_) | State::Ended => {}
                 }
             }
-            Event::Woke => match self.state {
+            Event::Tick => match self.state {
                 State::Master => self.advertise_if_due(now_us, effects),
                 State::Backup(_) | State::Contested(_) => self.on_backup_timer(now_us, effects),
                 State::Fault(_) | State::Ended => {}
@@ -367,7 +367,7 @@ impl Machine {
             if send_priority_zero {
                 effects.push(Effect::Advertise(0));
             }
-            effects.push(Effect::Drop);
+            effects.push(Effect::RemoveAddresses);
         }
     }
 
@@ -379,7 +379,7 @@ impl Machine {
         self.lower_adverts_us = None;
         effects.extend([
             Effect::Advertise(self.settings.priority),
-            Effect::Take,
+            Effect::AddAddresses,
             Effect::Announce,
         ]);
     }
@@ -415,7 +415,7 @@ impl Machine {
             if self.settings.last_word {
                 effects.push(Effect::Advertise(self.settings.priority));
             }
-            effects.push(Effect::Drop);
+            effects.push(Effect::RemoveAddresses);
             self.adopt_interval(interval_us);
             self.defer_to_master(now_us, peer);
         } else {
@@ -536,7 +536,7 @@ impl Machine {
         {
             self.down_timer.probes_sent += 1;
             if should_probe {
-                effects.push(Effect::Ask);
+                effects.push(Effect::Probe);
             }
         }
         if now_us < self.down_timer.down_us {

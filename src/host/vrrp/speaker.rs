@@ -297,7 +297,7 @@ impl<O: SpeakerOwner> Speaker<O> {
         let is_behind =
             group_state == SyncGroupState::Lead && *self.machine.state() != State::Master;
         if group_state != self.machine.sync_group_state() || is_behind {
-            self.step(Event::Others(group_state)).await;
+            self.step(Event::SyncGroup(group_state)).await;
         }
     }
 
@@ -366,7 +366,7 @@ impl<O: SpeakerOwner> Speaker<O> {
         self.follow_sync_group().await;
         let now_us = boot_us();
         if self.machine.wake_us().is_some_and(|at| at <= now_us) {
-            self.step(Event::Woke).await;
+            self.step(Event::Tick).await;
         }
         if self.renew_us.is_some_and(|at| at <= now_us) {
             self.renew_addresses().await;
@@ -467,8 +467,10 @@ impl<O: SpeakerOwner> Speaker<O> {
             return Ok(());
         }
         if !param.is_same_router(&self.param) {
-            self.step(Event::Unfit("the virtual router has changed".into()))
-                .await;
+            self.step(Event::InterfaceUnusable(
+                "the virtual router has changed".into(),
+            ))
+            .await;
             vmac::remove(&self.address_manager, &self.param).await;
             self.last_master = None;
         }
@@ -528,12 +530,12 @@ impl<O: SpeakerOwner> Speaker<O> {
                     }
                 }
                 if matches!(self.machine.state(), State::Fault(_)) {
-                    self.step(Event::Fit).await;
+                    self.step(Event::InterfaceUsable).await;
                 }
             }
             Err(reason) => {
                 self.recheck_us = Some(boot_us() + RECHECK_INTERVAL_US);
-                self.step(Event::Unfit(reason)).await;
+                self.step(Event::InterfaceUnusable(reason)).await;
             }
         }
     }
@@ -573,7 +575,7 @@ impl<O: SpeakerOwner> Speaker<O> {
         }
         let was_master = *self.machine.state() == State::Master;
         let is_lower = advert.priority > 0;
-        self.step(Event::Heard {
+        self.step(Event::Advert {
             from: advert.from,
             priority: advert.priority,
             interval_us: u64::from(advert.interval_ms) * 1000,
@@ -616,7 +618,7 @@ impl<O: SpeakerOwner> Speaker<O> {
             self.machine.step(boot_us(), event, &mut effects);
             for effect in effects {
                 if let Err(reason) = self.perform(effect).await {
-                    next = Some(Event::Unfit(reason));
+                    next = Some(Event::InterfaceUnusable(reason));
                     is_broken = true;
                 }
             }
@@ -678,8 +680,8 @@ impl<O: SpeakerOwner> Speaker<O> {
     async fn perform(&mut self, effect: Effect) -> Result<(), String> {
         match effect {
             Effect::Advertise(priority) => self.advertise(priority),
-            Effect::Take => return self.acquire_addresses().await,
-            Effect::Drop => {
+            Effect::AddAddresses => return self.acquire_addresses().await,
+            Effect::RemoveAddresses => {
                 self.renew_us = None;
                 self.bursts = AnnounceSchedule::default();
                 let addresses = self
@@ -691,7 +693,7 @@ impl<O: SpeakerOwner> Speaker<O> {
                 }
             }
             Effect::Announce => self.begin_announcing(),
-            Effect::Ask => {
+            Effect::Probe => {
                 self.probe_replies_until_us = boot_us() + PROBE_REPLY_WINDOW_US;
                 let master = self
                     .interface

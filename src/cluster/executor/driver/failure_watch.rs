@@ -175,7 +175,7 @@ impl FailureWatch {
             async move {
                 tokio::time::sleep(delay).await;
                 if managed.is_managed(&rsc) {
-                    let _ = events.send(Event::Look(rsc));
+                    let _ = events.send(Event::MonitorNow(rsc));
                 }
             }
         };

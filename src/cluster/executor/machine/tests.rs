@@ -61,9 +61,9 @@ impl Harness {
             Effect::Link(run, command) => format!("link {} {}", run.0, command.op),
             Effect::Kill(run) => format!("kill {}", run.0),
             Effect::KillGroup(rsc) => format!("kill group {rsc}"),
-            Effect::MayRun(_) | Effect::Gone(_) if !self.guard => return None,
+            Effect::MayRun(_) | Effect::Stopped(_) if !self.guard => return None,
             Effect::MayRun(stop) => format!("may run {} until {}", stop.rsc, stop.task),
-            Effect::Gone(rsc) => format!("gone {rsc}"),
+            Effect::Stopped(rsc) => format!("gone {rsc}"),
             Effect::ReadMetadata(_) if !self.metadata => return None,
             Effect::ReadMetadata(agent) => format!("read {agent}"),
             Effect::Refused(op, reason) => format!("refused {op}: {reason}"),
@@ -439,7 +439,7 @@ fn nothing_is_started_without_a_lease() {
         "a stop needs no lease"
     );
     harness.execute(220, "c_start_0", "");
-    let effects = harness.step_at(230, Event::Alone);
+    let effects = harness.step_at(230, Event::QuorumLost);
     assert!(
         effects.contains("c_start_0"),
         "the queued start is reported as rejected: {effects}"
@@ -636,7 +636,7 @@ fn forget_drops_the_history() {
     harness.execute(0, "a_monitor_10000", "");
     harness.finish_run(1, 1, 0);
     assert_eq!(harness.step_at(2, forget("a")), "forgotten a");
-    assert_eq!(harness.step_at(3, Event::Alone), "");
+    assert_eq!(harness.step_at(3, Event::QuorumLost), "");
     assert_eq!(harness.machine.next_wake(), None);
 }
 
@@ -695,7 +695,7 @@ fn connection_runs_no_agent_and_is_monitored_during_migration() {
     );
     // A known state change triggers the monitor immediately.
     assert_eq!(
-        harness.step_at(20, Event::Look("r".into())),
+        harness.step_at(20, Event::MonitorNow("r".into())),
         "link 3 r_monitor_10000"
     );
     assert_eq!(

@@ -70,7 +70,7 @@ impl Machine {
             CoordinatorEffect::HandOver if self.uses_overlay => {}
             CoordinatorEffect::HandOver => effects.push(Effect::HandOver),
             CoordinatorEffect::DenyLease(node, incarnation) => {
-                let event = presence::Event::Condemned(node, incarnation);
+                let event = presence::Event::IncarnationFenced(node, incarnation);
                 effects.push(Effect::Presence(event));
             }
             CoordinatorEffect::Write(id, command) => self.write_cib(now, id, command, effects),

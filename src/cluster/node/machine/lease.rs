@@ -82,7 +82,7 @@ impl Machine {
                 self.on_short_lease_expired(now, heard, effects)
             }
             presence::Effect::AddressesEnded => self.report_lease_lapses(now, effects),
-            presence::Effect::Pledged(id, expiry_policy) => {
+            presence::Effect::PeerExpiryPolicy(id, expiry_policy) => {
                 let event = coordinator::Event::ExpiryPolicy(id, expiry_policy);
                 effects.push(Effect::Coordinator(event));
             }
@@ -99,9 +99,9 @@ impl Machine {
                 ));
             }
             // The lease driver handles these itself.
-            presence::Effect::Question(..)
-            | presence::Effect::Reply(..)
-            | presence::Effect::Note(_) => {}
+            presence::Effect::SendHeartbeat(..)
+            | presence::Effect::SendResponse(..)
+            | presence::Effect::PersistRecord(_) => {}
         }
     }
 
@@ -174,7 +174,7 @@ impl Machine {
         let has_fence_protection = self.lease.has_device && !recovery_waits;
         if self.lease.has_fence_protection != has_fence_protection {
             self.lease.has_fence_protection = has_fence_protection;
-            effects.push(Effect::Presence(presence::Event::Fenced(
+            effects.push(Effect::Presence(presence::Event::Fenceable(
                 has_fence_protection,
             )));
         }
@@ -186,7 +186,9 @@ impl Machine {
         }
         self.lease.published_policy = Some(expiry_policy);
         self.send_lease_to_guard(now, effects);
-        effects.push(Effect::Presence(presence::Event::Pledge(expiry_policy)));
+        effects.push(Effect::Presence(presence::Event::ExpiryPolicy(
+            expiry_policy,
+        )));
     }
 
     /// Sends the lease expiry to the guard.

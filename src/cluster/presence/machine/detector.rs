@@ -201,7 +201,7 @@ impl Machine {
                 .filter(|expiry_policy| detector.policies.get(&id) != Some(expiry_policy))
             {
                 detector.policies.insert(id, expiry_policy);
-                effects.push(Effect::Pledged(id, expiry_policy));
+                effects.push(Effect::PeerExpiryPolicy(id, expiry_policy));
             }
         }
     }

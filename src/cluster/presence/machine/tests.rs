@@ -79,21 +79,21 @@ impl World {
         self.nodes[id as usize - 1].step(self.now, event, &mut effects);
         for effect in effects {
             match effect {
-                Effect::Question(to, heartbeat) => {
+                Effect::SendHeartbeat(to, heartbeat) => {
                     self.in_flight.push((
                         self.arrival(id, to.0),
                         id,
                         to.0,
-                        Event::Question(heartbeat),
+                        Event::Heartbeat(heartbeat),
                     ));
                 }
-                Effect::Note(record) => {
+                Effect::PersistRecord(record) => {
                     self.records.insert(id, record);
                     self.in_flight
-                        .push((self.now.plus(1), id, id, Event::Noted));
+                        .push((self.now.plus(1), id, id, Event::RecordPersisted));
                 }
-                Effect::Reply(to, response) => {
-                    let event = Event::Answer {
+                Effect::SendResponse(to, response) => {
+                    let event = Event::Response {
                         from: NodeId(id),
                         answer: response,
                     };
@@ -371,7 +371,7 @@ fn incarnation_without_any_grant_is_replaced() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2]);
     w.run(500);
-    w.step(1, Event::Condemned(NodeId(3), 300));
+    w.step(1, Event::IncarnationFenced(NodeId(3), 300));
     w.elect(1, 1, &[3]);
     w.run(REJOIN_MS);
     assert!(!w.held(3));
@@ -398,7 +398,7 @@ fn node_never_seen_is_reported_as_unheard() {
 #[test]
 fn fenced_node_that_survives_gets_no_lease_and_stops() {
     let mut w = World::running(3);
-    w.step(1, Event::Condemned(NodeId(3), 300));
+    w.step(1, Event::IncarnationFenced(NodeId(3), 300));
     w.run(T.lease_ms + 100);
     assert!(
         w.log
@@ -418,7 +418,7 @@ fn fenced_node_that_survives_gets_no_lease_and_stops() {
 #[test]
 fn fencing_old_incarnation_does_not_affect_new_one() {
     let mut w = World::running(3);
-    w.step(1, Event::Condemned(NodeId(3), 299));
+    w.step(1, Event::IncarnationFenced(NodeId(3), 299));
     w.run(T.lease_ms + 100);
     assert!(w.held(3));
 }
@@ -426,11 +426,11 @@ fn fencing_old_incarnation_does_not_affect_new_one() {
 #[test]
 fn leader_declared_dead_drops_its_lease_and_changes_incarnation() {
     let mut w = World::running(3);
-    w.step(1, Event::Condemned(NodeId(1), 99));
+    w.step(1, Event::IncarnationFenced(NodeId(1), 99));
     w.run(1);
     assert!(w.held(1), "an earlier incarnation was fenced");
     let at = w.now;
-    w.step(1, Event::Condemned(NodeId(1), 100));
+    w.step(1, Event::IncarnationFenced(NodeId(1), 100));
     assert!(!w.held(1));
     assert_eq!(w.when(1, &Effect::LeaseLost(at)), Some(at));
     w.run(T.stop_deadline_ms - 1);
@@ -450,7 +450,7 @@ fn leader_declared_dead_drops_its_lease_and_changes_incarnation() {
 fn daemon_exit_on_running_machine_gets_time_to_restart() {
     let mut w = World::running(3);
     w.stopped.insert(3);
-    w.step(1, Event::HungUp(NodeId(3)));
+    w.step(1, Event::ConnectionClosed(NodeId(3)));
     w.run(T.suspect_ms + 300);
     let suspected = |w: &World| {
         w.when(1, &Effect::Peer(NodeId(3), PeerState::Lost { heard: true }))
@@ -465,9 +465,9 @@ fn daemon_exit_on_running_machine_gets_time_to_restart() {
 fn unreachable_machine_is_suspected_despite_closed_connection() {
     let mut w = World::running(3);
     w.stopped.insert(3);
-    w.step(1, Event::HungUp(NodeId(3)));
+    w.step(1, Event::ConnectionClosed(NodeId(3)));
     w.run(T.suspect_ms / 2);
-    w.step(1, Event::Gone(NodeId(3)));
+    w.step(1, Event::HostDown(NodeId(3)));
     w.run(T.suspect_ms / 2 + 20);
     let suspect = Effect::Peer(NodeId(3), PeerState::Lost { heard: true });
     assert!(w.when(1, &suspect).is_some());
@@ -526,7 +526,7 @@ fn renewals_continue_while_raft_briefly_loses_leader() {
 #[test]
 fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
     let policy = |lets_go| {
-        Event::Pledge(LeaseExpiryPolicy {
+        Event::ExpiryPolicy(LeaseExpiryPolicy {
             lets_go,
             watchdog_ms: 0,
             disks: Disks::NONE,
@@ -537,7 +537,7 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
     w.run(500);
     let policy_reported = |lets_go| {
         let watchdog_ms = 0;
-        Effect::Pledged(
+        Effect::PeerExpiryPolicy(
             NodeId(3),
             LeaseExpiryPolicy {
                 lets_go,
@@ -574,7 +574,7 @@ fn node_with_watchdog_expires_after_watchdog_timeout() {
     let watchdog_ms = 5_000;
     w.step(
         3,
-        Event::Pledge(LeaseExpiryPolicy {
+        Event::ExpiryPolicy(LeaseExpiryPolicy {
             lets_go: true,
             watchdog_ms,
             disks: Disks::NONE,
@@ -603,7 +603,7 @@ fn next_heartbeat(w: &mut World) -> QuorumHeartbeat {
     loop {
         w.run(1);
         let sent = w.in_flight.iter().find_map(|it| match it {
-            (_, 3, 1, Event::Question(heartbeat)) => Some(heartbeat.clone()),
+            (_, 3, 1, Event::Heartbeat(heartbeat)) => Some(heartbeat.clone()),
             _ => None,
         });
         if let Some(heartbeat) = sent {
@@ -616,8 +616,9 @@ fn next_heartbeat(w: &mut World) -> QuorumHeartbeat {
 /// Delivers a heartbeat to node 1, and returns whether it made a promise.
 fn is_promised(w: &mut World, heartbeat: &QuorumHeartbeat) -> bool {
     let mut effects = Vec::new();
-    w.nodes[0].step(w.now, Event::Question(heartbeat.clone()), &mut effects);
-    let promises = |it: &Effect| matches!(it, Effect::Reply(_, reply) if reply.promise_ms > 0);
+    w.nodes[0].step(w.now, Event::Heartbeat(heartbeat.clone()), &mut effects);
+    let promises =
+        |it: &Effect| matches!(it, Effect::SendResponse(_, reply) if reply.promise_ms > 0);
     effects.iter().any(promises)
 }
 
@@ -670,7 +671,7 @@ fn duplicate_response_does_not_extend_the_lease() {
         w.run(50);
         for from in [NodeId(1), NodeId(2)] {
             let answer = response.clone();
-            w.step(3, Event::Answer { from, answer });
+            w.step(3, Event::Response { from, answer });
         }
     }
     assert!(!w.held(3), "the lease is measured from the request");

@@ -425,7 +425,7 @@ impl Machine {
         seen.record_acknowledgement(heartbeat.life, heartbeat.heard, silent_ms, &self.timing);
         if !seen.record_heartbeat(heartbeat.life, heartbeat.number, recent) {
             if seen.challenge(heartbeat.life, heartbeat.number) {
-                effects.push(Effect::Reply(node, response));
+                effects.push(Effect::SendResponse(node, response));
             }
             return;
         }
@@ -501,7 +501,7 @@ impl Machine {
         while tracker.replies.len() > MAX_TRACKED_HEARTBEATS {
             tracker.replies.pop_front();
         }
-        effects.push(Effect::Reply(node, response));
+        effects.push(Effect::SendResponse(node, response));
     }
 
     /// Whether another node has been unresponsive to this voter for at least `silent_ms`.
@@ -704,7 +704,7 @@ impl Machine {
                 heard,
                 ..heartbeat.clone()
             };
-            effects.push(Effect::Question(*voter, heartbeat));
+            effects.push(Effect::SendHeartbeat(*voter, heartbeat));
         }
         if voters.contains(&self.me) {
             self.process_own_heartbeat(now, &heartbeat);

@@ -85,17 +85,17 @@ impl Machine {
     /// Only for [`Event::Confirmed`]: why it was rejected, and what to do instead.
     pub fn step(&mut self, event: Event, effects: &mut Vec<Effect>) -> Result<(), String> {
         match event {
-            Event::Seated(voting_status, position) => {
+            Event::VotersChanged(voting_status, position) => {
                 self.on_voters_changed(voting_status, position)
             }
-            Event::Answered(hello) => self.on_peer_message(hello, true, effects),
-            Event::Asked(hello) => self.on_peer_message(hello, false, effects),
-            Event::Silent => self.on_peer_unresponsive(effects),
+            Event::PeerResponse(hello) => self.on_peer_message(hello, true, effects),
+            Event::PeerRequest(hello) => self.on_peer_message(hello, false, effects),
+            Event::PeerUnresponsive => self.on_peer_unresponsive(effects),
             Event::Fenced { number, result } => self.on_fencing_result(number, result, effects),
             Event::Confirmed(user) => self.on_manual_confirmation(user, effects)?,
             Event::ProofWritten => {
                 if self.phase == Phase::Deciding {
-                    effects.push(Effect::GoOnAlone);
+                    effects.push(Effect::ContinueAlone);
                 }
             }
             Event::Leave => {
@@ -237,7 +237,7 @@ impl Machine {
                 return;
             }
             Phase::Fencing if seeded(Bug::TwoNodeLateShot) => return,
-            Phase::Fencing => effects.push(Effect::Say(
+            Phase::Fencing => effects.push(Effect::Log(
                 "the peer has restarted; ignoring the fencing attempt against its previous \
                  incarnation"
                     .into(),
@@ -298,7 +298,7 @@ impl Machine {
             _ => self.phase,
         };
         if next != self.phase {
-            effects.push(Effect::Say(match next {
+            effects.push(Effect::Log(match next {
                 Phase::Together => "contact with the peer established".into(),
                 _ => "following the peer, which has the newer log".to_owned(),
             }));
@@ -313,7 +313,7 @@ impl Machine {
             && hello.membership_position > self.membership_position
         {
             self.phase = Phase::Superseded;
-            effects.push(Effect::Say(
+            effects.push(Effect::Log(
                 "stopping: both nodes became the sole voter and the peer did so more recently, \
                  so this node's data is obsolete; remove this node from the cluster, move its \
                  data directory aside and join again"
@@ -350,7 +350,7 @@ impl Machine {
             }
             Err(why) => {
                 (self.phase, self.fencing_failed) = (Phase::Together, true);
-                effects.push(Effect::Say(format!(
+                effects.push(Effect::Log(format!(
                     "the peer was not fenced, so this node will not continue alone: {why}"
                 )));
             }
@@ -394,7 +394,7 @@ impl Machine {
     /// peer.
     fn declare_peer_dead(&mut self, proof: PeerDownProof, effects: &mut Vec<Effect>) {
         self.phase = Phase::Deciding;
-        effects.push(Effect::Say(format!(
+        effects.push(Effect::Log(format!(
             "continuing alone after persisting the proof that the peer is down ({proof})"
         )));
         effects.push(Effect::WriteProof(proof));
@@ -432,8 +432,8 @@ mod tests {
     fn phase_after(events: impl IntoIterator<Item = Event>) -> Phase {
         let mut machine = Machine::new(9);
         let contact = [
-            Event::Seated(VotingStatus::Both, LogPosition::default()),
-            Event::Answered(hello(1, ReportedState::Both)),
+            Event::VotersChanged(VotingStatus::Both, LogPosition::default()),
+            Event::PeerResponse(hello(1, ReportedState::Both)),
         ];
         for event in contact.into_iter().chain(events) {
             machine.step(event, &mut Vec::new()).unwrap();
@@ -445,14 +445,14 @@ mod tests {
     fn inherited_right_is_void_if_the_peer_may_have_continued_alone() {
         let phase = |index, request: Option<ReportedState>| {
             let (mut machine, mut effects) = (Machine::new(9), Vec::new());
-            let seated = Event::Seated(VotingStatus::Both, LogPosition::default());
+            let seated = Event::VotersChanged(VotingStatus::Both, LogPosition::default());
             machine.step(seated, &mut effects).unwrap();
             machine.inherit(FencingRight {
                 membership_position: LogPosition { term: 0, index },
                 peer: Some(1),
             });
-            let request = request.map(|it| Event::Asked(hello(1, it)));
-            for event in request.into_iter().chain([Event::Silent]) {
+            let request = request.map(|it| Event::PeerRequest(hello(1, it)));
+            for event in request.into_iter().chain([Event::PeerUnresponsive]) {
                 machine.step(event, &mut effects).unwrap();
             }
             machine.phase()
@@ -467,13 +467,13 @@ mod tests {
     #[test]
     fn shutdown_notice_is_void_once_the_peer_has_restarted() {
         let notice = hello(1, ReportedState::Leaving);
-        for late in [Event::Asked, Event::Answered] {
+        for late in [Event::PeerRequest, Event::PeerResponse] {
             assert_eq!(phase_after([late(notice)]), Phase::Deciding);
-            for new in [Event::Asked, Event::Answered] {
+            for new in [Event::PeerRequest, Event::PeerResponse] {
                 let events = [
                     new(hello(2, ReportedState::Both)),
                     late(notice),
-                    Event::Asked(notice),
+                    Event::PeerRequest(notice),
                 ];
                 assert_eq!(phase_after(events), Phase::Together);
             }

@@ -365,8 +365,8 @@ impl World {
                     });
                 }
                 Effect::WriteProof(_) => self.nodes[x].disk = Disk::Proof,
-                Effect::GoOnAlone => self.nodes[x].disk = Disk::Decision,
-                Effect::Say(_) => {}
+                Effect::ContinueAlone => self.nodes[x].disk = Disk::Decision,
+                Effect::Log(_) => {}
             }
         }
     }
@@ -378,7 +378,7 @@ impl World {
             Payload::Sole(_) => VotingStatus::Outside,
             _ => VotingStatus::Both,
         };
-        self.deliver(x, Event::Seated(voting_status, position));
+        self.deliver(x, Event::VotersChanged(voting_status, position));
     }
 
     fn crash(&mut self, x: usize) {
@@ -514,7 +514,7 @@ impl World {
                 let node = &self.nodes[x];
                 if node.up() && node.incarnation == incarnation && !self.cut[1 - x] {
                     self.nodes[x].peer_term = self.nodes[x].peer_term.max(hello.term as u8);
-                    self.deliver(x, Event::Answered(hello));
+                    self.deliver(x, Event::PeerResponse(hello));
                 }
             }
             Step::PeerTimeout(x) => {
@@ -523,7 +523,7 @@ impl World {
                     self.budget.false_alarms -= 1;
                 }
                 self.budget.fencing_attempts = self.budget.fencing_attempts.saturating_sub(1);
-                self.deliver(x, Event::Silent);
+                self.deliver(x, Event::PeerUnresponsive);
             }
             Step::PowerOff(x, at) => {
                 self.fencing_attempts[x][at].executed = true;
@@ -630,7 +630,7 @@ impl World {
         };
         let incarnation = self.nodes[x].incarnation;
         self.nodes[y].peer_term = self.nodes[y].peer_term.max(vote);
-        self.deliver(y, Event::Asked(request));
+        self.deliver(y, Event::PeerRequest(request));
         self.responses[x] = self.nodes[y].hello().map(|hello| (incarnation, hello));
     }
 

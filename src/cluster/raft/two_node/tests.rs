@@ -187,7 +187,7 @@ fn each_seeded_bug_is_found() {
 fn step(machine: &mut Machine, event: Event) -> Vec<Effect> {
     let mut effects = Vec::new();
     machine.step(event, &mut effects).expect("not refused");
-    effects.retain(|effect| !matches!(effect, Effect::Say(_)));
+    effects.retain(|effect| !matches!(effect, Effect::Log(_)));
     effects
 }
 
@@ -209,13 +209,13 @@ fn together() -> Machine {
     let mut machine = Machine::new(1);
     step(
         &mut machine,
-        Event::Seated(VotingStatus::Both, position(2, 5)),
+        Event::VotersChanged(VotingStatus::Both, position(2, 5)),
     );
     assert_eq!(machine.phase(), Phase::Waiting);
     assert!(!machine.is_raft_enabled());
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Both, position(2, 5))),
+        Event::PeerResponse(peer(ReportedState::Both, position(2, 5))),
     );
     assert_eq!(machine.phase(), Phase::Together);
     machine
@@ -224,7 +224,10 @@ fn together() -> Machine {
 #[test]
 fn survivor_continues_only_after_the_proof_is_persisted() {
     let mut machine = together();
-    assert_eq!(step(&mut machine, Event::Silent), [Effect::Fence(1)]);
+    assert_eq!(
+        step(&mut machine, Event::PeerUnresponsive),
+        [Effect::Fence(1)]
+    );
     assert!(
         !machine.is_raft_enabled(),
         "Raft traffic is blocked during fencing"
@@ -236,20 +239,23 @@ fn survivor_continues_only_after_the_proof_is_persisted() {
     };
     assert_eq!(step(&mut machine, fenced), [Effect::WriteProof(device)]);
     assert_eq!(machine.hello(2).state, ReportedState::Deciding);
-    assert_eq!(step(&mut machine, Event::ProofWritten), [Effect::GoOnAlone]);
+    assert_eq!(
+        step(&mut machine, Event::ProofWritten),
+        [Effect::ContinueAlone]
+    );
     assert!(
         !machine.is_raft_enabled(),
         "Raft stays blocked until the decision is on disk"
     );
     step(
         &mut machine,
-        Event::Seated(VotingStatus::Sole, position(3, 9)),
+        Event::VotersChanged(VotingStatus::Sole, position(3, 9)),
     );
     assert!(machine.is_raft_enabled());
     // The peer is a voter again.
     step(
         &mut machine,
-        Event::Seated(VotingStatus::Both, position(4, 20)),
+        Event::VotersChanged(VotingStatus::Both, position(4, 20)),
     );
     assert_eq!(machine.phase(), Phase::Together);
 }
@@ -264,7 +270,7 @@ fn unknown_fencing_result_is_no_proof_but_an_operator_may_confirm() {
             .expect_err("the peer is responding")
             .contains("the peer is responding")
     );
-    step(&mut machine, Event::Silent);
+    step(&mut machine, Event::PeerUnresponsive);
     let lost = Event::Fenced {
         number: 1,
         result: Err("timed out".into()),
@@ -283,7 +289,7 @@ fn later_of_two_sole_voters_supersedes_the_other() {
     let mut machine = Machine::new(1);
     step(
         &mut machine,
-        Event::Seated(VotingStatus::Sole, position(3, 9)),
+        Event::VotersChanged(VotingStatus::Sole, position(3, 9)),
     );
     assert_eq!(
         machine.phase(),
@@ -292,12 +298,12 @@ fn later_of_two_sole_voters_supersedes_the_other() {
     );
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Sole, position(3, 8))),
+        Event::PeerResponse(peer(ReportedState::Sole, position(3, 8))),
     );
     assert!(machine.is_raft_enabled());
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Sole, position(4, 7))),
+        Event::PeerResponse(peer(ReportedState::Sole, position(4, 7))),
     );
     assert_eq!(machine.phase(), Phase::Superseded);
     assert!(!machine.is_raft_enabled());
@@ -308,7 +314,7 @@ fn peer_that_shuts_down_cleanly_is_not_fenced() {
     let mut machine = together();
     let left = step(
         &mut machine,
-        Event::Asked(peer(ReportedState::Leaving, position(2, 5))),
+        Event::PeerRequest(peer(ReportedState::Leaving, position(2, 5))),
     );
     assert_eq!(left, [Effect::WriteProof(PeerDownProof::Left)]);
     assert_eq!(next_term(4, 9), 10);
@@ -319,16 +325,16 @@ fn delayed_request_grants_no_right_to_fence() {
     let mut machine = Machine::new(1);
     step(
         &mut machine,
-        Event::Seated(VotingStatus::Both, position(2, 5)),
+        Event::VotersChanged(VotingStatus::Both, position(2, 5)),
     );
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Sole, position(3, 9))),
+        Event::PeerResponse(peer(ReportedState::Sole, position(3, 9))),
     );
     assert_eq!(machine.phase(), Phase::Following);
     step(
         &mut machine,
-        Event::Asked(peer(ReportedState::Both, position(2, 5))),
+        Event::PeerRequest(peer(ReportedState::Both, position(2, 5))),
     );
     assert_eq!(machine.phase(), Phase::Following);
 }
@@ -338,20 +344,24 @@ fn follows_a_sole_voter_that_lost_the_rejoin_entry() {
     let mut machine = Machine::new(1);
     step(
         &mut machine,
-        Event::Seated(VotingStatus::Both, position(3, 9)),
+        Event::VotersChanged(VotingStatus::Both, position(3, 9)),
     );
     step(
         &mut machine,
-        Event::Asked(peer(ReportedState::Sole, position(2, 5))),
+        Event::PeerRequest(peer(ReportedState::Sole, position(2, 5))),
     );
     assert_eq!(machine.phase(), Phase::Waiting, "it may not hear this node");
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Sole, position(2, 5))),
+        Event::PeerResponse(peer(ReportedState::Sole, position(2, 5))),
     );
     assert_eq!(machine.phase(), Phase::Following);
     assert!(machine.is_raft_enabled());
-    assert_eq!(step(&mut machine, Event::Silent), [], "no right to fence");
+    assert_eq!(
+        step(&mut machine, Event::PeerUnresponsive),
+        [],
+        "no right to fence"
+    );
 }
 
 #[test]
@@ -361,9 +371,9 @@ fn unpersisted_membership_is_not_reported() {
     let mut machine = Machine::new(1);
     step(
         &mut machine,
-        Event::Seated(VotingStatus::Both, position(3, 9)),
+        Event::VotersChanged(VotingStatus::Both, position(3, 9)),
     );
-    step(&mut machine, Event::Answered(both.before_durable()));
+    step(&mut machine, Event::PeerResponse(both.before_durable()));
     assert_eq!(machine.phase(), Phase::Waiting);
     let sole = peer(ReportedState::Sole, position(2, 5));
     assert_eq!(sole.before_durable(), sole);

@@ -125,13 +125,13 @@ impl std::fmt::Display for PeerDownProof {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The voters according to the log; sent at startup and after each change.
-    Seated(VotingStatus, LogPosition),
+    VotersChanged(VotingStatus, LogPosition),
     /// The peer responded to a request that this node sent since its daemon started.
-    Answered(Hello),
+    PeerResponse(Hello),
     /// The peer sent a request.
-    Asked(Hello),
+    PeerRequest(Hello),
     /// The peer has been unresponsive for too long.
-    Silent,
+    PeerUnresponsive,
     /// A fencing attempt requested by this node has finished.
     Fenced {
         /// Number of the attempt.
@@ -156,10 +156,10 @@ pub enum Effect {
     /// Write the proof to disk; [`Event::ProofWritten`] follows.
     WriteProof(PeerDownProof),
     /// Make this node the sole voter in a new term with one atomic disk write, then restart Raft.
-    /// [`Event::Seated`] follows.
-    GoOnAlone,
+    /// [`Event::VotersChanged`] follows.
+    ContinueAlone,
     /// Log this message.
-    Say(String),
+    Log(String),
 }
 
 /// A node's phase in the two-node protocol.

@@ -196,7 +196,7 @@ impl Inner {
             .as_ref()
             .map(|(at, _)| at.plus(FENCING_RETRY_DELAY_MS));
         if retry_at.is_none_or(|until| now >= until) {
-            let _ = self.two_node.step(&mut protocol, Event::Silent);
+            let _ = self.two_node.step(&mut protocol, Event::PeerUnresponsive);
         }
     }
 }

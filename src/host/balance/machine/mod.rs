@@ -36,7 +36,7 @@ pub struct CheckId(pub u64);
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
     /// A virtual server was added or reconfigured.
-    Wanted {
+    Configured {
         /// Resource name.
         name: String,
         /// New configuration.
@@ -47,12 +47,12 @@ pub enum Event {
         known: Option<PersistedState>,
     },
     /// A virtual server was removed.
-    Unwanted {
+    Removed {
         /// Resource name.
         name: String,
     },
     /// A check completed.
-    Answered {
+    CheckCompleted {
         /// ID of the check.
         check: CheckId,
         /// Result of the check.
@@ -61,7 +61,7 @@ pub enum Event {
     /// The local addresses changed.
     Addresses(Vec<LocalAddress>),
     /// The timer expired: the deadline returned by [`Machine::next_wake`] has passed.
-    Woke,
+    Tick,
 }
 
 /// A local address.
@@ -142,7 +142,7 @@ pub enum CheckScope {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// Run a check.
-    Ask {
+    RunCheck {
         /// ID under which to report the result.
         check: CheckId,
         /// The check to run.
@@ -151,7 +151,7 @@ pub enum Effect {
         part: CheckScope,
     },
     /// Cancel a check whose result is no longer needed.
-    Forget(CheckId),
+    CancelCheck(CheckId),
     /// Install or remove the kernel table of a virtual server.
     Table {
         /// The table, named after the resource.
@@ -176,7 +176,7 @@ pub enum Effect {
         line: String,
     },
     /// Publish the status to the cluster and save it for the next process.
-    Tell {
+    PublishStatus {
         /// Resource name.
         name: String,
         /// Whether the virtual server has quorum.
@@ -189,7 +189,7 @@ pub enum Effect {
         picture: VirtualServerState,
     },
     /// Log a message.
-    Note(String),
+    Log(String),
 }
 
 /// The virtual servers of a node.
@@ -209,7 +209,7 @@ impl Machine {
     /// Handles one event.
     pub fn step(&mut self, now: Mono, event: Event, effects: &mut Vec<Effect>) {
         match event {
-            Event::Wanted {
+            Event::Configured {
                 name,
                 service,
                 drained,
@@ -221,14 +221,14 @@ impl Machine {
                 self.reevaluate(&name, effects);
                 self.update_users(&name, before, effects);
             }
-            Event::Unwanted { name } => {
+            Event::Removed { name } => {
                 if let Some(pool) = self.pools.remove(&name) {
                     let before = pool.checks().collect();
                     pool.shut_down(&name, effects);
                     self.update_users(&name, before, effects);
                 }
             }
-            Event::Answered {
+            Event::CheckCompleted {
                 check,
                 answer: result,
             } => self.on_check_result(now, check, result, effects),
@@ -240,7 +240,7 @@ impl Machine {
                     self.reevaluate(&name, effects);
                 }
             }
-            Event::Woke => {}
+            Event::Tick => {}
         }
         self.start_due_checks(now, effects);
     }
@@ -354,7 +354,7 @@ impl Machine {
         if let CheckResult::Bad(reason) = &result
             && state.check.tell_all
         {
-            effects.push(Effect::Note(format!("{}: {reason}", state.check.probe)));
+            effects.push(Effect::Log(format!("{}: {reason}", state.check.probe)));
         }
         let changed = state.record_result(now, result);
         self.schedule.extend(state.due().map(|due| (due, check)));
@@ -385,7 +385,7 @@ impl Machine {
                 self.users.remove(&id);
                 let due = self.check_states.remove(&id).and_then(|it| it.due());
                 due.map(|due| self.schedule.remove(&(due, id)));
-                effects.push(Effect::Forget(id));
+                effects.push(Effect::CancelCheck(id));
             }
         }
     }
@@ -402,7 +402,7 @@ impl Machine {
             let mut pools = users.filter_map(|name| self.pools.get(name));
             if pools.any(|pool| !pool.is_suspended(&self.addresses)) {
                 let scope = state.start_run();
-                effects.push(Effect::Ask {
+                effects.push(Effect::RunCheck {
                     check: id,
                     what: Arc::clone(&state.check),
                     part: scope,

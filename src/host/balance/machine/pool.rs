@@ -127,7 +127,7 @@ impl Pool {
                     }
                     None => format!("{name}: {} is up", real.address),
                 };
-                effects.push(Effect::Note(message));
+                effects.push(Effect::Log(message));
                 real_server_changed(name, &service, real, state.is_up, effects);
             }
         }
@@ -139,7 +139,7 @@ impl Pool {
             } else {
                 "quorum lost"
             };
-            effects.push(Effect::Note(format!("{name}: {message}")));
+            effects.push(Effect::Log(format!("{name}: {message}")));
             quorum_changed(name, &service, self.quorum, effects);
         }
         let desired = (self.desired_table(name), !self.is_withheld(addresses));
@@ -165,7 +165,7 @@ impl Pool {
             self.status(),
         );
         if self.last_status.as_ref() != Some(&last_status) {
-            effects.push(Effect::Tell {
+            effects.push(Effect::PublishStatus {
                 name: name.to_owned(),
                 quorum: last_status.0,
                 servers: last_status.1.clone(),

@@ -41,7 +41,7 @@ impl Harness {
         saved: Option<PersistedState>,
     ) {
         let service = read("192.0.2.100 80", config).unwrap_or_else(|error| panic!("{error}"));
-        self.event(Event::Wanted {
+        self.event(Event::Configured {
             name: name.into(),
             service: Arc::new(service),
             drained: drained.iter().map(|text| text.parse().unwrap()).collect(),
@@ -57,7 +57,7 @@ impl Harness {
             self.machine.step(self.now, event, &mut effects);
             for effect in effects {
                 match effect {
-                    Effect::Ask {
+                    Effect::RunCheck {
                         check,
                         what: definition,
                         part,
@@ -77,7 +77,7 @@ impl Harness {
                             }
                             false => CheckResult::Good(0),
                         };
-                        events.push(Event::Answered {
+                        events.push(Event::CheckCompleted {
                             check,
                             answer: result,
                         });
@@ -93,7 +93,7 @@ impl Harness {
                         .output
                         .push(format!("{name}: call {}", program.words.join(" "))),
                     Effect::Write { line, .. } => self.output.push(line),
-                    Effect::Tell {
+                    Effect::PublishStatus {
                         name,
                         quorum,
                         servers,
@@ -104,7 +104,7 @@ impl Harness {
                         self.output
                             .push(format!("{name}: tell {} {servers}", u8::from(quorum)));
                     }
-                    Effect::Forget(_) | Effect::Note(_) => {}
+                    Effect::CancelCheck(_) | Effect::Log(_) => {}
                 }
             }
         }
@@ -114,7 +114,7 @@ impl Harness {
         let end = self.now.plus(ms);
         while let Some(next) = self.machine.next_wake().filter(|next| *next <= end) {
             self.now = self.now.max(next);
-            self.event(Event::Woke);
+            self.event(Event::Tick);
         }
         self.now = end;
     }
@@ -327,7 +327,7 @@ fn identical_checks_run_once() {
         2,
         "both virtual servers get the result"
     );
-    harness.event(Event::Unwanted { name: "web".into() });
+    harness.event(Event::Removed { name: "web".into() });
     assert_eq!(harness.output(), "web: table gone");
     harness.advance(2000);
     assert_eq!(
@@ -335,7 +335,7 @@ fn identical_checks_run_once() {
         6,
         "the remaining virtual server still uses the checks"
     );
-    harness.event(Event::Unwanted {
+    harness.event(Event::Removed {
         name: "other".into(),
     });
     assert_eq!(harness.machine.next_wake(), None);
@@ -417,7 +417,7 @@ fn fifo_lines_use_keepalived_format() {
     let mut service = read("192.0.2.100 80, fwmark 7", config).unwrap();
     service.pipes = vec!["/run/told".into()];
     harness.output();
-    harness.event(Event::Wanted {
+    harness.event(Event::Configured {
         name: "mail".into(),
         service: Arc::new(service),
         drained: Vec::new(),
@@ -447,7 +447,7 @@ fn fifo_lines_use_keepalived_format() {
 fn omega_runs_down_scripts_on_stop() {
     let mut harness = Harness::new(&format!("{THREE} omega"));
     harness.output();
-    harness.event(Event::Unwanted { name: "web".into() });
+    harness.event(Event::Removed { name: "web".into() });
     assert_eq!(
         harness.output(),
         "web: call /rs down\nweb: call /down\nweb: table gone"

@@ -140,7 +140,7 @@ async fn run(state_dir: StateDir) -> io::Result<()> {
         let until = server.machine.next_wake().unwrap_or(now.plus(IDLE_EXIT_MS));
         let loop_event = tokio::select! {
             Some(loop_event) = inbox.recv() => loop_event,
-            () = tokio::time::sleep(until.wait_from(now)) => LoopEvent::Machine(Event::Woke),
+            () = tokio::time::sleep(until.wait_from(now)) => LoopEvent::Machine(Event::Tick),
         };
         match loop_event {
             LoopEvent::Machine(event) => server.step(event),
@@ -322,7 +322,7 @@ impl BalancerProcess {
         }
         // On a repeated stop, the state machine ignores this event; the background task retries the
         // removal by itself.
-        self.step(Event::Unwanted {
+        self.step(Event::Removed {
             name: name.to_owned(),
         });
         self.publish_attributes(name, None);
@@ -420,7 +420,7 @@ impl BalancerProcess {
         service.tracker.on_configured(config.table(name).as_ref());
         service.sync = sync;
         service.is_stopping = false;
-        self.step(Event::Wanted {
+        self.step(Event::Configured {
             name: name.to_owned(),
             service: Arc::clone(&config.service),
             drained: config.drained.clone(),
@@ -470,7 +470,7 @@ impl BalancerProcess {
     }
 
     fn step(&mut self, event: Event) {
-        if let Event::Answered { check, .. } = &event {
+        if let Event::CheckCompleted { check, .. } = &event {
             self.running_checks.remove(check);
         }
         let has_moved = matches!(event, Event::Addresses(_));
@@ -486,7 +486,7 @@ impl BalancerProcess {
 
     fn perform(&mut self, effect: Effect) {
         match effect {
-            Effect::Ask {
+            Effect::RunCheck {
                 check,
                 what: definition,
                 part: scope,
@@ -502,7 +502,7 @@ impl BalancerProcess {
                     let result = check::ask(&definition.probe, scope).await;
                     drop(busy);
                     let _ = sender
-                        .send(LoopEvent::Machine(Event::Answered {
+                        .send(LoopEvent::Machine(Event::CheckCompleted {
                             check,
                             answer: result,
                         }))
@@ -512,7 +512,7 @@ impl BalancerProcess {
                     self.running_checks.insert(check, task.abort_handle());
                 }
             }
-            Effect::Forget(check) => {
+            Effect::CancelCheck(check) => {
                 if let Some(task) = self.running_checks.remove(&check) {
                     task.abort();
                 }
@@ -529,7 +529,7 @@ impl BalancerProcess {
                 }
             }
             Effect::Write { pipes, line, .. } => fifo::write(&pipes, &line),
-            Effect::Tell {
+            Effect::PublishStatus {
                 name,
                 quorum,
                 servers,
@@ -544,7 +544,7 @@ impl BalancerProcess {
                 self.publish_status(&name);
                 self.save_state(&name);
             }
-            Effect::Note(text) => tracing::info!("{text}"),
+            Effect::Log(text) => tracing::info!("{text}"),
         }
     }
 

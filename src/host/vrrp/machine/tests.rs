@@ -24,7 +24,7 @@ fn settings(priority: u8) -> Settings {
 }
 
 fn advert_from(from: &str, priority: u8) -> Event {
-    Event::Heard {
+    Event::Advert {
         from: from.parse().unwrap(),
         priority,
         interval_us: S,
@@ -42,7 +42,7 @@ fn step(machine: &mut Machine, now_us: u64, event: Event) -> Vec<Effect> {
 fn advance_to(machine: &mut Machine, until_us: u64) -> Vec<(u64, Effect)> {
     let mut timeline = Vec::new();
     while let Some(at_us) = machine.wake_us().filter(|at| *at <= until_us) {
-        let effects = step(machine, at_us, Event::Woke);
+        let effects = step(machine, at_us, Event::Tick);
         timeline.extend(effects.into_iter().map(|effect| (at_us, effect)));
     }
     timeline
@@ -50,7 +50,7 @@ fn advance_to(machine: &mut Machine, until_us: u64) -> Vec<(u64, Effect)> {
 
 fn backup(settings: Settings) -> Machine {
     let mut machine = Machine::new(settings);
-    assert_eq!(step(&mut machine, 0, Event::Fit), []);
+    assert_eq!(step(&mut machine, 0, Event::InterfaceUsable), []);
     machine
 }
 
@@ -60,7 +60,11 @@ fn master(settings: Settings) -> Machine {
     let priority = machine.settings().priority;
     assert_eq!(
         effects,
-        [Effect::Advertise(priority), Effect::Take, Effect::Announce]
+        [
+            Effect::Advertise(priority),
+            Effect::AddAddresses,
+            Effect::Announce
+        ]
     );
     machine
 }
@@ -69,7 +73,7 @@ fn becomes_master_at(machine: &mut Machine) -> u64 {
     let timeline = advance_to(machine, 100 * S);
     timeline
         .iter()
-        .find(|(_, effect)| *effect == Effect::Take)
+        .find(|(_, effect)| *effect == Effect::AddAddresses)
         .expect("the speaker becomes master")
         .0
 }
@@ -120,7 +124,7 @@ fn backup_handles_adverts_per_spec() {
 
 #[test]
 fn master_handles_adverts_per_spec() {
-    let yields = [Effect::Drop].as_slice();
+    let yields = [Effect::RemoveAddresses].as_slice();
     let stays = [Effect::Advertise(100), Effect::Announce].as_slice();
     for (other, expected) in [
         (advert_from("192.0.2.1", 101), yields),
@@ -156,14 +160,14 @@ fn master_handles_adverts_per_spec() {
     );
     assert_eq!(
         step(&mut quiet, 1, advert_from("192.0.2.9", 200)),
-        [Effect::Advertise(100), Effect::Drop]
+        [Effect::Advertise(100), Effect::RemoveAddresses]
     );
 }
 
 #[test]
 fn stop_and_fault_follow_spec() {
-    let resignation = [Effect::Advertise(0), Effect::Drop].as_slice();
-    let unfit = || Event::Unfit("no link".to_owned());
+    let resignation = [Effect::Advertise(0), Effect::RemoveAddresses].as_slice();
+    let unfit = || Event::InterfaceUnusable("no link".to_owned());
     for (event, expected) in [
         (unfit(), resignation),
         (Event::Stopped, resignation),
@@ -177,12 +181,12 @@ fn stop_and_fault_follow_spec() {
     let mut machine = master(settings(100));
     step(&mut machine, 1, unfit());
     assert_eq!(step(&mut machine, S, advert_from("192.0.2.1", 9)), []);
-    assert_eq!(step(&mut machine, 2 * S, Event::Fit), []);
+    assert_eq!(step(&mut machine, 2 * S, Event::InterfaceUsable), []);
     assert_eq!(becomes_master_at(&mut machine) / 10_000, 560);
     let mut owner = Machine::new(settings(255));
     assert_eq!(
-        step(&mut owner, 0, Event::Fit)[1],
-        Effect::Take,
+        step(&mut owner, 0, Event::InterfaceUsable)[1],
+        Effect::AddAddresses,
         "an owner does not wait"
     );
 }
@@ -235,7 +239,7 @@ fn interval_of_the_master_is_learnt_with_version_3() {
         version: Version::V3,
         ..settings(128)
     });
-    let slow = Event::Heard {
+    let slow = Event::Advert {
         from: "192.0.2.1".parse().unwrap(),
         priority: 200,
         interval_us: 2 * S,
@@ -256,20 +260,20 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
     let probes = advance_to(&mut machine, 4 * S);
     assert_eq!(
         probes[0],
-        (3 * S + S / 4, Effect::Ask),
+        (3 * S + S / 4, Effect::Probe),
         "probing starts after two missed adverts"
     );
-    assert!(probes.iter().all(|(_, effect)| *effect == Effect::Ask));
+    assert!(probes.iter().all(|(_, effect)| *effect == Effect::Probe));
     for _ in 0..20 {
         let now_us = machine.wake_us().unwrap();
-        if step(&mut machine, now_us, Event::Woke) == [Effect::Ask] {
+        if step(&mut machine, now_us, Event::Tick) == [Effect::Probe] {
             step(&mut machine, now_us + 100, Event::Claimed(MAC));
         }
         assert_eq!(*machine.state(), State::Contested(MAC));
     }
     let last_us = machine.wake_us().unwrap();
     let timeline = advance_to(&mut machine, last_us + 2 * S);
-    assert!(timeline.iter().filter(|(_, e)| *e == Effect::Ask).count() == 3);
+    assert!(timeline.iter().filter(|(_, e)| *e == Effect::Probe).count() == 3);
     assert_eq!(
         *machine.state(),
         State::Master,
@@ -281,7 +285,7 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
     for half in 1..8 {
         let now_us = half * S / 2;
         let timeline = advance_to(&mut machine, now_us);
-        assert!(!timeline.iter().any(|(_, effect)| *effect == Effect::Ask));
+        assert!(!timeline.iter().any(|(_, effect)| *effect == Effect::Probe));
         if *machine.state() == State::Master {
             return;
         }
@@ -296,13 +300,16 @@ fn stalled_speaker_listens_before_becoming_master() {
         ask: true,
         ..settings(100)
     });
-    assert_eq!(step(&mut late, 5 * S, Event::Woke), [Effect::Drop]);
+    assert_eq!(
+        step(&mut late, 5 * S, Event::Tick),
+        [Effect::RemoveAddresses]
+    );
     assert_eq!(*late.state(), State::Backup(None));
     let mut waiting = backup(Settings {
         ask: true,
         ..settings(100)
     });
-    assert_eq!(step(&mut waiting, 50 * S, Event::Woke), [Effect::Ask]);
+    assert_eq!(step(&mut waiting, 50 * S, Event::Tick), [Effect::Probe]);
     step(&mut waiting, 50 * S + 9, Event::Claimed(MAC));
     assert_eq!(*waiting.state(), State::Contested(MAC));
 }
@@ -360,7 +367,7 @@ impl Network {
                 Some((_, index, event)) => (index, event),
                 None => {
                     let due = |m: &Machine| m.wake_us().is_some_and(|at| at <= next_us);
-                    (usize::from(!due(&self.machines[0])), Event::Woke)
+                    (usize::from(!due(&self.machines[0])), Event::Tick)
                 }
             };
             self.step(index, event, is_lossy);
@@ -373,19 +380,19 @@ impl Network {
             let settings = self.machines[index].settings();
             match effect {
                 Effect::Advertise(priority) => {
-                    let event = Event::Heard {
+                    let event = Event::Advert {
                         from: settings.source,
                         priority,
                         interval_us: settings.interval_us,
                     };
                     self.send(other, &event, is_lossy);
                 }
-                Effect::Take => self.has_addresses[index] = true,
-                Effect::Drop => self.has_addresses[index] = false,
-                Effect::Ask if self.has_addresses[other] => {
+                Effect::AddAddresses => self.has_addresses[index] = true,
+                Effect::RemoveAddresses => self.has_addresses[index] = false,
+                Effect::Probe if self.has_addresses[other] => {
                     self.send(index, &Event::Claimed(MAC), is_lossy);
                 }
-                Effect::Ask | Effect::Announce => {}
+                Effect::Probe | Effect::Announce => {}
             }
         }
         let is_master = *self.machines[index].state() == State::Master;
@@ -419,7 +426,7 @@ proptest! {
             seed,
         };
         for index in 0..2 {
-            network.step(index, Event::Fit, true);
+            network.step(index, Event::InterfaceUsable, true);
         }
         network.run(60 * S, true);
         // Delayed messages arrive within 3 s; then every speaker's timer expires once.
@@ -439,20 +446,24 @@ proptest! {
 #[test]
 fn sync_group_members_follow_each_other() {
     let mut machine = master(settings(100));
-    let waits = Event::Others(SyncGroupState::Wait);
-    let resigns = [Effect::Advertise(0), Effect::Drop];
+    let waits = Event::SyncGroup(SyncGroupState::Wait);
+    let resigns = [Effect::Advertise(0), Effect::RemoveAddresses];
     assert_eq!(step(&mut machine, S / 2, waits.clone()), resigns);
     assert_eq!(
         advance_to(&mut machine, 30 * S),
         [],
         "stays backup while another member cannot be master"
     );
-    step(&mut machine, 30 * S, Event::Others(SyncGroupState::Free));
+    step(&mut machine, 30 * S, Event::SyncGroup(SyncGroupState::Free));
     let at_us = becomes_master_at(&mut machine);
     assert!((30 * S..32 * S).contains(&at_us), "{at_us}");
 
-    let leads = Event::Others(SyncGroupState::Lead);
-    let takes = [Effect::Advertise(100), Effect::Take, Effect::Announce];
+    let leads = Event::SyncGroup(SyncGroupState::Lead);
+    let takes = [
+        Effect::Advertise(100),
+        Effect::AddAddresses,
+        Effect::Announce,
+    ];
     assert_eq!(
         step(&mut backup(settings(100)), S, leads.clone()),
         [],
@@ -484,7 +495,7 @@ fn sync_group_members_follow_each_other() {
     );
     let mut owner = Machine::new(settings(255));
     step(&mut owner, 0, waits);
-    assert_eq!(step(&mut owner, 0, Event::Fit), []);
+    assert_eq!(step(&mut owner, 0, Event::InterfaceUsable), []);
 }
 
 #[test]

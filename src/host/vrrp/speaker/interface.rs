@@ -167,7 +167,7 @@ impl<O: SpeakerOwner> Speaker<O> {
         if *self.machine.state() == State::Master
             && let Err(reason) = self.acquire_addresses().await
         {
-            self.step(Event::Unfit(reason)).await;
+            self.step(Event::InterfaceUnusable(reason)).await;
             self.interface = None;
         }
     }

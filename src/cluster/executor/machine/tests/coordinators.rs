@@ -246,7 +246,7 @@ fn node_without_quorum_can_always_stop_its_resources() {
     harness.finish_run(1, 1, 0);
     harness.finish_run(1, 2, 0);
     harness.step_at(101, Event::TermSeen(Term(2)));
-    harness.step_at(102, Event::Alone);
+    harness.step_at(102, Event::QuorumLost);
     assert_eq!(harness.execute(103, "a_stop_0", ""), "run 3 a stop");
     // Queued operations are kept when an even newer term is seen.
     harness.execute(104, "a_monitor_0", "");

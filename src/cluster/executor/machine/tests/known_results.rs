@@ -19,7 +19,7 @@ fn quorum_loss_reports_known_results() {
     harness.execute(6, "a_monitor_20000", "");
     harness.finish_run(7, 4, 1);
     assert_eq!(
-        harness.step_at(9, Event::Alone),
+        harness.step_at(9, Event::QuorumLost),
         "known: a_monitor_20000 #4 0:1 @1000, a_start_0 #1 0:0 @1000, a_monitor_10000 #2 0:0 @1000, \
          b_monitor_0 #3 0:7 @1000"
     );
@@ -28,7 +28,7 @@ fn quorum_loss_reports_known_results() {
     harness.execute(10, "a_stop_0", "");
     harness.finish_run(11, 5, 0);
     assert_eq!(
-        harness.step_at(12, Event::Alone),
+        harness.step_at(12, Event::QuorumLost),
         "known: a_stop_0 #5 0:0 @1000, b_monitor_0 #3 0:7 @1000"
     );
 }
@@ -48,7 +48,7 @@ fn after(operations: &[(&str, i32)]) -> Harness {
 #[test]
 fn an_earlier_stop_does_not_hide_a_failed_start_or_stop() {
     let operations = [("a_stop_0", 0), ("a_start_0", 1), ("a_stop_0", 1)];
-    let known = |count| after(&operations[..count]).step_at(9, Event::Tell);
+    let known = |count| after(&operations[..count]).step_at(9, Event::ReportAll);
     assert_eq!(known(2), "known: a_start_0 #2 0:1 @1000");
     assert_eq!(known(3), "known: a_stop_0 #3 0:1 @1000");
 }
@@ -56,11 +56,11 @@ fn an_earlier_stop_does_not_hide_a_failed_start_or_stop() {
 #[test]
 fn a_monitor_failure_is_not_repeated_once_the_monitor_has_succeeded() {
     let mut harness = after(&[("a_start_0", 0), ("a_monitor_100", 1)]);
-    assert!(harness.step_at(9, Event::Tell).contains("0:1"));
+    assert!(harness.step_at(9, Event::ReportAll).contains("0:1"));
     harness.step_at(200, Event::Tick);
     harness.finish_run(201, 3, 0);
     assert_eq!(
-        harness.step_at(202, Event::Tell),
+        harness.step_at(202, Event::ReportAll),
         "known: a_start_0 #1 0:0 @1000, a_monitor_100 #2 0:0 @1001"
     );
 }

@@ -37,7 +37,7 @@ fn second_writer_is_never_tolerated() {
 fn event_during_a_monitor_repeats_it_once() {
     let mut harness = Harness::new();
     harness.execute(0, "r_monitor_60000", "");
-    assert_eq!(harness.step_at(1, Event::Look("r".into())), "");
+    assert_eq!(harness.step_at(1, Event::MonitorNow("r".into())), "");
     assert!(harness.finish_run(2, 1, 0).ends_with("run 2 r monitor"));
     assert_eq!(harness.finish_run(3, 2, 0), "");
 }
@@ -52,7 +52,11 @@ fn event_shortens_neither_tolerance_nor_start_delay() {
         let mut harness = Harness::new();
         harness.execute(0, op, params);
         harness.finish_run(0, 1, status);
-        assert_eq!(harness.step_at(1, Event::Look("r".into())), "", "{params}");
+        assert_eq!(
+            harness.step_at(1, Event::MonitorNow("r".into())),
+            "",
+            "{params}"
+        );
     }
 }
 
@@ -61,6 +65,6 @@ fn failure_is_dated_after_a_success_of_the_same_second() {
     let mut harness = Harness::new();
     harness.execute(0, "r_monitor_60000", "");
     assert!(harness.finish_run(0, 1, 0).ends_with("@1000"));
-    harness.step_at(1, Event::Look("r".into()));
+    harness.step_at(1, Event::MonitorNow("r".into()));
     assert!(harness.finish_run(2, 2, 7).ends_with("@1001"));
 }

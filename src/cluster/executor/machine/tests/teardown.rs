@@ -17,7 +17,7 @@ fn isolated(ops: &[&str]) -> Harness {
         harness.execute(0, op, "port=1");
         harness.finish_run(0, run, 0);
     }
-    harness.step_at(0, Event::Alone);
+    harness.step_at(0, Event::QuorumLost);
     harness
 }
 

@@ -31,7 +31,7 @@ fn assert_3_expires_after_its_lease(w: &mut World) {
 fn silence_below_a_long_timeout_costs_nothing() {
     for has_device in [false, true] {
         let mut w = with_long_timeout(&[1, 2, 3]);
-        (1..=3).for_each(|id| w.step(id, Event::Fenced(has_device)));
+        (1..=3).for_each(|id| w.step(id, Event::Fenceable(has_device)));
         w.isolate(3);
         w.run(LOSS_MS - 1_000);
         w.cut.clear();

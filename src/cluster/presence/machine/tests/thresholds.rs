@@ -245,8 +245,8 @@ fn a_node_whose_log_is_stalled_learns_the_voters_from_lease_replies() {
     let voter_config = VoterConfigId { term: 1, index: 9 };
     w.step(2, Event::TermApplied(Term(1)));
     for id in [1, 3] {
-        w.step(id, Event::RollSeen(voter_config));
-        w.step(id, Event::Roll(voter_config));
+        w.step(id, Event::VoterConfigLogged(voter_config));
+        w.step(id, Event::VoterConfig(voter_config));
     }
     w.run(6 * LOSS_MS);
     assert_eq!(w.lost(2), None);
@@ -274,7 +274,7 @@ fn learned_voters_that_were_never_committed_cost_no_lease() {
         members: all,
     };
     w.step(1, joint);
-    w.step(1, Event::Roll(VoterConfigId { term: 1, index: 9 }));
+    w.step(1, Event::VoterConfig(VoterConfigId { term: 1, index: 9 }));
     w.run(500);
     replace_leader(&mut w);
     assert_eq!((w.lost(2), w.lost(3)), (None, None));
@@ -284,7 +284,10 @@ fn learned_voters_that_were_never_committed_cost_no_lease() {
 #[test]
 fn logged_voters_that_were_never_committed_cost_no_lease() {
     let mut w = settled();
-    w.step(3, Event::RollSeen(VoterConfigId { term: 1, index: 9 }));
+    w.step(
+        3,
+        Event::VoterConfigLogged(VoterConfigId { term: 1, index: 9 }),
+    );
     replace_leader(&mut w);
     assert_eq!((w.lost(2), w.lost(3)), (None, None));
 }

@@ -111,7 +111,7 @@ fn lost_leader_expires_as_soon_as_lost_follower() {
 fn lease_with_fence_device_outlasts_switch_reboot() {
     let mut w = quorum_lease_cluster(3);
     for id in 1..=3 {
-        w.step(id, Event::Fenced(true));
+        w.step(id, Event::Fenceable(true));
     }
     w.run(SECOND);
     for id in 1..=3 {
@@ -130,7 +130,7 @@ fn lease_with_fence_device_outlasts_switch_reboot() {
     }
     // If fencing is disabled now, the leader must wait for the long lease that node 3 still holds.
     w.isolate(3);
-    w.step(1, Event::Fenced(false));
+    w.step(1, Event::Fenceable(false));
     w.run(15 * SECOND);
     let lost = w.lost(3).expect("it ran out at last");
     assert!(lost.plus(T.stop_deadline_ms) < w.expired(1, 3).expect("proven"));
@@ -140,7 +140,7 @@ fn lease_with_fence_device_outlasts_switch_reboot() {
 fn every_voter_notifies_fenced_incarnation() {
     let mut w = quorum_lease_cluster(3);
     w.cut.insert((1, 3));
-    w.step(1, Event::Condemned(NodeId(3), 300));
+    w.step(1, Event::IncarnationFenced(NodeId(3), 300));
     let condemned = w.now;
     w.run(SECOND);
     let lost = w.lost(3).expect("the fenced node drops its lease");
@@ -174,18 +174,18 @@ fn leader_learns_latest_expiry_policy_from_other_voters() {
         disks: Disks::NONE,
     };
     let mut w = quorum_lease_cluster(3);
-    w.step(3, Event::Pledge(policy(true)));
+    w.step(3, Event::ExpiryPolicy(policy(true)));
     w.run(SECOND);
     // Node 2 learns that node 3 would keep running without a lease; node 1 is cut off from node 3.
     w.cut.insert((1, 3));
-    w.step(3, Event::Pledge(policy(false)));
+    w.step(3, Event::ExpiryPolicy(policy(false)));
     w.run(300);
     assert!(
         !w.nodes[2].snapshot(w.now).may_keep,
         "the leader has not received the new policy"
     );
     w.run(SECOND);
-    let reported = Effect::Pledged(NodeId(3), policy(false));
+    let reported = Effect::PeerExpiryPolicy(NodeId(3), policy(false));
     assert!(w.when(1, &reported).is_some(), "node 2 relayed the policy");
 }
 
@@ -214,7 +214,7 @@ fn restarted_voter_with_note_does_not_delay_recovery() {
     let mut w = quorum_lease_cluster(3);
     let voter_config = VoterConfigId { term: 1, index: 9 };
     for id in 1..=3 {
-        w.step(id, Event::Roll(voter_config));
+        w.step(id, Event::VoterConfig(voter_config));
     }
     w.run(12 * SECOND);
     for id in [1, 2] {
@@ -225,7 +225,7 @@ fn restarted_voter_with_note_does_not_delay_recovery() {
     }
     w.elect(2, 1, &[1, 2]);
     for id in [1, 2] {
-        w.step(id, Event::Roll(voter_config));
+        w.step(id, Event::VoterConfig(voter_config));
     }
     let restarted = w.now;
     w.isolate(3);
@@ -240,7 +240,7 @@ fn voter_makes_long_promises_once_limit_is_persisted() {
     let mut w = quorum_lease_cluster(3);
     w.run(12 * SECOND);
     assert_eq!(w.records[&1].longest_ms, T.lease_ms);
-    w.step(3, Event::Fenced(true));
+    w.step(3, Event::Fenceable(true));
     w.run(SECOND);
     for id in 1..=3 {
         assert_eq!(
@@ -265,7 +265,7 @@ fn node_gets_a_lease_although_its_previous_boot_was_heard_last() {
             number: 900_000,
             ..Default::default()
         };
-        w.step(voter, Event::Question(delayed));
+        w.step(voter, Event::Heartbeat(delayed));
     }
     w.run(500);
     w.cannot_receive.clear();
@@ -282,7 +282,7 @@ fn voter_that_heard_a_previous_daemon_last_still_backs_the_lease() {
         number: 900_000,
         ..Default::default()
     };
-    w.step(1, Event::Question(delayed));
+    w.step(1, Event::Heartbeat(delayed));
     w.run(SECOND);
     w.stopped.insert(2);
     w.run(15 * SECOND);
@@ -312,11 +312,11 @@ fn node_with_outdated_voter_configuration_gets_no_promise() {
     let mut w = quorum_lease_cluster(3);
     let voter_config = VoterConfigId { term: 1, index: 9 };
     for id in [1, 2] {
-        w.step(id, Event::Roll(voter_config));
+        w.step(id, Event::VoterConfig(voter_config));
     }
     w.run(2 * SECOND);
     assert!(w.lost(3).is_some() && w.held(1) && w.held(2));
-    w.step(3, Event::Roll(voter_config));
+    w.step(3, Event::VoterConfig(voter_config));
     w.run(SECOND);
     assert!(w.held(3));
 }
