@@ -59,9 +59,10 @@ fn check_running_level(paths: &Paths) -> Result<(), String> {
         return Ok(());
     };
     // The first release reports no level.
-    let level = serde_json::from_value(status.more["level"]["now"].clone()).unwrap_or(Level::FIRST);
+    let level: Level =
+        serde_json::from_value(status.more["level"]["now"].clone()).unwrap_or(Level::FIRST);
     // A node that has just joined knows neither the members nor the level.
-    match status.members.is_empty() || level >= Level::MAX_SUPPORTED {
+    match status.members.is_empty() || !level.is_obsolete() {
         true => Ok(()),
         false => Err(format!(
             "the running cluster is at level {level}, which a reload cannot upgrade: {UPGRADE_STEP}"

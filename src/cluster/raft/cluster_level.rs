@@ -12,6 +12,18 @@ use crate::terms::{CrmExit, NodeId};
 /// The cluster option that caps the cluster level.
 pub(super) const LEVEL_LIMIT_OPTION: &str = "level-limit";
 
+impl Level {
+    /// Whether this is a level of earlier releases, at which this one does not run.
+    pub fn is_obsolete(self) -> bool {
+        self < Self::MAX_SUPPORTED
+    }
+
+    /// Whether only later releases support this level.
+    pub(super) fn is_too_new(self) -> bool {
+        self > Self::MAX_SUPPORTED
+    }
+}
+
 impl State {
     /// Returns the cluster level.
     pub fn level(&self) -> Level {
@@ -20,7 +32,7 @@ impl State {
 
     /// Whether the log has been applied beyond the entry that raises the level to this release's.
     pub fn has_current_level(&self) -> bool {
-        self.level >= Level::MAX_SUPPORTED
+        !self.level.is_obsolete()
     }
 
     /// Returns the highest level that the administrator allows.

@@ -62,7 +62,7 @@ impl Inner {
         let state = self.state.borrow().clone();
         let others = state.members.values().filter(|it| it.id != self.me);
         let polls = (others.filter(|_| !state.has_current_level())).map(async |member| {
-            let is_earlier = self.reported_level(member).await? < Level::MAX_SUPPORTED;
+            let is_earlier = self.reported_level(member).await?.is_obsolete();
             is_earlier.then(|| member.name.to_string())
         });
         let earlier: Vec<String> = join_all(polls).await.into_iter().flatten().collect();

@@ -102,7 +102,7 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), SnapshotReadError>
     let content = verified_content(bytes)?;
     // The digest matches, so anything that fails to decode comes from a newer release.
     let saved: SnapshotState = json::decode_any(content).map_err(SnapshotReadError::Newer)?;
-    if saved.level > Level::MAX_SUPPORTED {
+    if saved.level.is_too_new() {
         let why = format!(
             "level {}, this release supports {}",
             saved.level,

@@ -18,7 +18,7 @@ impl Request {
     pub(crate) fn unsupported_level(&self) -> Option<Level> {
         self.0.iter().find_map(|write| match &write.body {
             WriteBody::Cluster(ClusterChange::Raise { level, .. }) => {
-                Some(*level).filter(|level| *level > Level::MAX_SUPPORTED)
+                Some(*level).filter(|level| level.is_too_new())
             }
             _ => None,
         })
