@@ -372,14 +372,7 @@ impl GracefulShutdown<'_> {
             .set_wait_reason("requesting a graceful shutdown from the cluster");
         let identity = NodeIdentity::new(self.me, self.name.clone());
         let requested_s = wall_s();
-        let request = || {
-            record::request(
-                self.raft,
-                &identity,
-                self.presence.snapshot().incarnation,
-                requested_s,
-            )
-        };
+        let request = || record::request(self.raft, &identity, requested_s);
         let is_cluster_stop = is_cluster_stopping(&self.raft.local().cib, self.me);
         if !is_cluster_stop {
             // An earlier permission was for another request; resources may have started since.

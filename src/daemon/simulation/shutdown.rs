@@ -52,10 +52,9 @@ impl World {
     fn write_shutdown_request(&mut self, n: usize) {
         let node = &self.nodes[n];
         let identity = NodeIdentity::new(node.id, node.name.clone());
-        let lease = node.daemon.presence.snapshot(node.local_time(self.now));
         let wall_s = self.wall_s(n);
         self.spawn(n, |raft| async move {
-            let is_recorded = record::request(&raft, &identity, lease.incarnation, wall_s).await;
+            let is_recorded = record::request(&raft, &identity, wall_s).await;
             Some(DaemonEvent::ShutdownRequested(is_recorded))
         });
     }

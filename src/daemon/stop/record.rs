@@ -11,11 +11,11 @@ use crate::raft::{Raft, own_state_command};
 
 /// Requests the shutdown, and returns whether the cluster has responded. A request that a join has
 /// overtaken is missing from the CIB, and must be repeated.
-pub(crate) async fn request(raft: &Raft, node: &NodeIdentity, incarnation: u64, at_s: i64) -> bool {
+pub(crate) async fn request(raft: &Raft, node: &NodeIdentity, at_s: i64) -> bool {
     let command = own_state_command(
         raft,
         Transition::Drain,
-        attribute::request_shutdown(node, incarnation, at_s),
+        attribute::set(node, None, "shutdown", Some(&at_s.to_string())),
     );
     matches!(
         timeout(RECORD_TIMEOUT, raft.propose(command)).await,

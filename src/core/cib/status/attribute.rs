@@ -32,28 +32,6 @@ pub fn set(node: &NodeIdentity, set_id: Option<&str>, name: &str, value: Option<
     .or_create()
 }
 
-/// The XML attribute of a `shutdown` nvpair that names the incarnation which requested it. An
-/// operator's request has none.
-#[doc(hidden)]
-pub const SHUTDOWN_REQUESTER: &str = "incarnation";
-
-/// Sets `shutdown` on behalf of one incarnation of a node. The write may be committed after the
-/// node's daemon has restarted.
-#[doc(hidden)]
-pub fn request_shutdown(node: &NodeIdentity, incarnation: u64, now_s: i64) -> Command {
-    let set_id = format!("status-{}", node.id);
-    let pair = Element::new("nvpair")
-        .with("id", id_of(&format!("{set_id}-shutdown")))
-        .with("name", "shutdown")
-        .with("value", now_s.to_string())
-        .with(SHUTDOWN_REQUESTER, incarnation.to_string());
-    let set = Element::new("instance_attributes").with("id", set_id);
-    let owner = Element::new("transient_attributes").with("id", &node.id);
-    let state = node.element();
-    let state = state.with_child(owner.with_child(set.with_child(pair)));
-    Command::modify("status", state).or_create()
-}
-
 /// Removes all attributes of a node that has left.
 pub fn delete_all(node: &NodeIdentity) -> Command {
     let xpath = node.xpath("/transient_attributes");

@@ -328,7 +328,7 @@ fn shutdown_request_that_commits_after_a_join_counts_only_for_its_own_incarnatio
     use crate::lifecycle::{Entry, Transition};
     let node = NodeIdentity::new("2", "h2");
     let drain = |incarnation| {
-        let request = attribute::request_shutdown(&node, incarnation, 17);
+        let request = attribute::set(&node, None, "shutdown", Some("17"));
         Transition::Drain(H2, Some(incarnation)).with(vec![request])
     };
     let mut w = owned("false", STOPS);
