@@ -62,6 +62,9 @@ mod supervisor;
 mod systemd_unit;
 mod token;
 mod voter_replacement;
+#[cfg(test)]
+#[path = "../../tests/support/wait.rs"]
+mod wait;
 mod web_token;
 
 #[doc(hidden)]

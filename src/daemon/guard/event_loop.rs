@@ -459,6 +459,7 @@ mod tests {
     use super::*;
     use crate::executor::Invocation;
     use crate::terms::AgentName;
+    use crate::wait::until;
 
     fn stop_invocation(rsc: &str) -> Invocation {
         Invocation {
@@ -478,16 +479,6 @@ mod tests {
             keep: false,
             heard: 0,
         }
-    }
-
-    fn until(what: &str, mut condition: impl FnMut() -> bool) {
-        for _ in 0..2_000 {
-            if condition() {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        panic!("{what} did not happen within 10 s");
     }
 
     /// Runs a guard against `daemon` and returns the resources it stopped.

@@ -214,16 +214,7 @@ mod tests {
     use super::super::{GuardClient, Lease, WatchdogSettings, run, socket_path};
     use super::*;
     use crate::sbd::Header;
-
-    fn until(what: &str, mut condition: impl FnMut() -> bool) {
-        for _ in 0..2_000 {
-            if condition() {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        panic!("{what} did not happen within 10 s");
-    }
+    use crate::wait::until;
 
     /// Sets up a node with files as its watchdog and shared disk. Its guard never exits, so the
     /// thread is leaked.
