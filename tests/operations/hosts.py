@@ -18,17 +18,6 @@ SSH = """printf '192.0.2.1%s host%s\\n' 1 1 2 2 3 3 >/etc/hosts; echo 127.0.0.1 
 [ -e /mnt/key ] || ssh-keygen -q -t ed25519 -N '' -f /mnt/key
 rm -rf /root/.ssh; install -Dm600 /mnt/key /root/.ssh/id_ed25519; cp /mnt/key.pub /root/.ssh/authorized_keys
 echo StrictHostKeyChecking accept-new >/root/.ssh/config; systemctl -q enable --now ssh"""
-BMC = """name "host{n}"
-set_working_mc 0x20
-startlan 1
-addr 203.0.113.1{n} 623
-priv_limit admin
-allowed_auths_admin md5
-guid a123456789abcdefa123456789abcde{n}
-endlan
-chassis_control "/mnt/power host{n}"
-user 2 true "admin" "secret" admin 10 md5
-"""
 
 
 def take_lines(name):
@@ -50,14 +39,12 @@ def enter(packages, names=("systole", "systole-pacemaker-tools")):
             sys.exit(subprocess.call([*unshare, sys.executable, "-uB", *sys.argv], env=environment))
         finally:
             within(10, lambda: not sh(f"find {group} -depth -type d -delete", check=False)[0])
-    sh(f"""set -e; mount -t tmpfs tmpfs /mnt; cp {HERE}/power {HERE}/boot /mnt
+    sh(f"""set -e; mount -t tmpfs tmpfs /mnt; cp {HERE}/power {HERE}/boot {HERE}/../support/systemd-host /mnt
         for it in {' '.join(names)}; do dpkg-deb -x {packages}/"$it"_*.deb /mnt/packages; done
-        ip link set lo up; ip link add br0 up address 02:00:00:00:00:fe type bridge; ip address add 192.0.2.1/24 dev br0
-        printf 'mc_setbmc 0x20\\nmc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02\\nmc_enable 0x20\\n' >/mnt/bmc""")
+        ip link set lo up; ip link add br0 up address 02:00:00:00:00:fe type bridge; ip address add 192.0.2.1/24 dev br0""")
     for n in (1, 2, 3):
-        (SHARED / f"bmc{n}").write_text(BMC.format(n=n))
-        # One after another, because they create the same state directory.
-        sh(f"""ip address add 203.0.113.1{n} dev lo; setsid -f ipmi_sim -n -c /mnt/bmc{n} -f /mnt/bmc -s /mnt
+        sh(f"""ip address add 203.0.113.1{n} dev lo; mkdir /mnt/bmc{n}; cd /mnt/bmc{n}
+            setsid -f {HERE}/../support/ipmi-bmc host{n} 203.0.113.1{n} 623 /mnt/power
             until ss -Hnul src 203.0.113.1{n}:623 | grep -q .; do sleep 0.05; done""")
 
 
@@ -65,7 +52,7 @@ class Host:
     def __init__(self, name):
         self.name, self.home, self.address = name, SHARED / name, f"192.0.2.1{name[-1]}"
         shutil.rmtree(self.home, ignore_errors=True)
-        sh(f"mkdir -p {self.home}/{{upper,work,root}}")
+        self.home.mkdir()
         self.power_on()
 
     @property
