@@ -195,7 +195,7 @@ impl RemoteSession {
                 }));
             }
             ToRemote::Taken(number) => self.unacknowledged.retain(|(other, _)| *other > number),
-            ToRemote::Tell => effects.push(Effect::Executor(ExecutorEvent::Tell)),
+            ToRemote::Tell => effects.push(Effect::Executor(ExecutorEvent::ReportAll)),
             ToRemote::Trust(trusted) => effects.push(Effect::Trust(trusted)),
             ToRemote::Renew => effects.push(Effect::Renew(connection)),
             ToRemote::Certificate(pem) => effects.push(Effect::Certificate(connection, pem)),
