@@ -36,7 +36,7 @@ use crate::policy::facts;
 use crate::raft::Raft;
 use crate::terms::{NodeId, NodeName, RscId, Verb};
 use crate::xml::Element;
-use crate::{executor, presence};
+use crate::executor;
 
 /// Timeout for recording the shutdown request in the CIB.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -354,7 +354,6 @@ pub(super) struct GracefulShutdown<'a> {
     pub(super) router_requests: &'a mpsc::UnboundedSender<RouterRequest>,
     pub(super) shared: &'a Arc<SharedState>,
     pub(super) executor: &'a executor::driver::Handle,
-    pub(super) presence: &'a presence::Handle,
     pub(super) shutdown_handle: &'a ShutdownHandle,
     pub(super) guard_client: &'a Mutex<GuardClient>,
     /// The resources in the guard's journal, if it has one.

@@ -58,7 +58,6 @@ async fn stop_resources(node: &OpenNode, components: &Components) -> ShutdownOut
             router_requests: &components.router_requests,
             shared: &components.shared,
             executor,
-            presence: &components.presence,
             shutdown_handle: &components.shutdown_handle,
             guard_client: &components.guard_client,
             journaled: runtime::guard_dir(&node.paths)
