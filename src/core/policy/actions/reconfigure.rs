@@ -112,6 +112,8 @@ impl ActionScheduler<'_> {
                     op.task,
                     Verb::Monitor | Verb::Start | Verb::Promote | Verb::MigrateFrom
                 )
+                // A former primary runs with the parameters of its start, too.
+                || op.task == Verb::Demote && facts.own_status().is_some()
             {
                 if entry.plain && entry.rescheduled.is_empty() && facts.is_settled(rsc, op) {
                     continue;
@@ -237,8 +239,11 @@ impl ActionScheduler<'_> {
             unfence("Device parameters changed (reload)");
             self.schedule_reload(rsc, node);
         } else {
-            let as_start =
-                !recurring && matches!(task, Task::MONITOR | Task::MIGRATE_FROM | Task::PROMOTE);
+            let as_start = !recurring
+                && matches!(
+                    task,
+                    Task::MONITOR | Task::MIGRATE_FROM | Task::PROMOTE | Task::DEMOTE
+                );
             let task = if as_start { Task::START } else { task };
             let key = ActionKey::Op(task, op.interval_ms);
             let idx = request::resource_action(&mut self.plan, facts, rsc, key, task, None, false);
