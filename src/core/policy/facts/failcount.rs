@@ -187,7 +187,9 @@ impl Facts {
         {
             unexpired = self.count_failures(&mut timeouts_off, rsc, node, effective, Some(op));
             let expires_s = changed_s.saturating_add(timeout_s);
-            expired = self.now_s >= expires_s && !self.keeps_connection_failure(rsc, op);
+            expired = self.now_s >= expires_s
+                && !self.keeps_connection_failure(rsc, op)
+                && !self.awaits_recovery(rsc, node, op);
             // The fail count may have expired earlier than this result will. The fail count is
             // cleared only when this result expires, so request a recheck for the result's expiry
             // time.
@@ -239,6 +241,22 @@ impl Facts {
             self.request_clear_failcount(rsc, node, reason);
         }
         expired && !(op.is_probe() && matches!(op.rc, Some(0 | 7 | 8 | 190 | 191)))
+    }
+
+    /// Whether a monitor of a managed resource still fails, and nothing has been done about that. Its
+    /// time comes from its node's clock, so the failure may look old from the start.
+    fn awaits_recovery(&self, rsc: RscIdx, node: NodeIdx, op: &HistoryOp) -> bool {
+        let resource = &self.rscs[rsc];
+        let is_candidate = op.interval_ms > 0
+            && op.rc != Some(op.target_rc)
+            && resource.flags.managed
+            && !resource.flags.connection;
+        is_candidate && self.own_status().is_some() && {
+            let ops = self.recorded_ops(resource.id.base(), self.nodes[node].name.as_str());
+            let monitors = || ops.iter().filter(|it| it.interval_ms == op.interval_ms);
+            ops.iter().all(|it| it.call_id <= op.call_id)
+                && monitors().all(|it| it.call_id < op.call_id || it.rc != Some(it.target_rc))
+        }
     }
 
     // A remote connection's failure is kept until its node has been fenced. // rules/input §25.4 "hold"
