@@ -33,6 +33,7 @@ mod identity_switch;
 mod incidents;
 mod join_check;
 mod log;
+mod managed_units;
 mod names;
 mod notifications;
 mod outcome;

@@ -261,7 +261,10 @@ async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<
                 &format!("unit {name} is active"),
             ));
         }
-        if report.is_enabled && !it.is_clone {
+        if report.is_enabled
+            && !it.is_clone
+            && !crate::executor::agent::systemd::boot_gate::is_gated(name)
+        {
             let cause = format!("unit {name} is enabled (`systemctl disable {name}`)");
             faults.push(Fault::new(FaultKind::EnabledUnit, &it.id, &cause));
         }

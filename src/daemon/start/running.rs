@@ -138,6 +138,15 @@ impl RunningNode {
             "the replication of secrets",
             secrets::run_sync_loop(raft.clone(), peers.clone(), config.node, secrets_dir),
         );
+        if node.role().runs_resources() {
+            let agent_env = executor.agent_environment().clone();
+            tokio::spawn(crate::managed_units::run_loop(
+                raft.clone(),
+                config.node,
+                agent_env,
+                paths.is_system(),
+            ));
+        }
         tokio::spawn(cib_files::run_loop(raft.clone(), paths.clone()));
         tokio::spawn(pair::retire_when_replaced(raft.clone(), paths.data.clone()));
         if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {

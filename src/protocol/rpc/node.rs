@@ -45,6 +45,11 @@ impl Paths {
         }
     }
 
+    /// Whether these are the paths of the host's own daemon, rather than one of several.
+    pub fn is_system(&self) -> bool {
+        self.data == Self::new(None).data
+    }
+
     /// Uses the directory in `SYSTOLE_DIR` if it is set, or else the default locations.
     pub fn from_env() -> Self {
         let dir = std::env::var_os("SYSTOLE_DIR").filter(|dir| !dir.is_empty());

@@ -32,6 +32,7 @@ mod remote;
 pub mod resource;
 pub(crate) mod rules;
 mod spec;
+pub mod unit_timeouts;
 mod unpack;
 
 use std::collections::{BTreeMap, BTreeSet};

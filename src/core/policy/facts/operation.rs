@@ -311,7 +311,7 @@ impl Facts {
         let is_cacheable = !own_rules
             && !nvset::have_rules(&self.context.op_defaults)
             && !self.rscs[rsc].flags.fence_device
-            && !self.is_unit_stop(rsc, task)
+            && !self.is_unit_job(rsc, task)
             && !table.table.contains("interval-origin");
         if is_cacheable {
             tables.insert(task, interval_ms, &table);
@@ -319,20 +319,15 @@ impl Facts {
         table
     }
 
-    fn is_unit_stop(&self, rsc: RscIdx, task: &Task) -> bool {
-        *task == Verb::Stop && &*self.rscs[rsc].agent.class == "systemd"
+    fn is_unit_job(&self, rsc: RscIdx, task: &Task) -> bool {
+        (*task == Verb::Stop || *task == Verb::Start) && &*self.rscs[rsc].agent.class == "systemd"
     }
 
-    /// Whether the cluster contains failed stops. Only a CIB from a Systole cluster has incarnations, so
-    /// others keep Pacemaker's results.
-    fn avoids_fencing_for(&self, rsc: RscIdx) -> bool {
-        let option = self.options.table.get("contain-failed-stops");
-        self.options.fencing_enabled
-            && self.rscs[rsc].needs_fencing()
-            && (option.is_none() || crate::terms::text::is_true(option))
-            && self
-                .status()
-                .is_some_and(|it| it.children().any(|it| it.has("incarnation")))
+    /// Returns the status section if a Systole cluster has written it. Only that has incarnations,
+    /// so other CIBs keep Pacemaker's results.
+    pub(in crate::policy) fn own_status(&self) -> Option<&crate::xml::Element> {
+        self.status()
+            .filter(|it| it.children().any(|it| it.has("incarnation")))
     }
 
     // Builds an operation's meta-attributes, timeout and start delay.
@@ -353,12 +348,13 @@ impl Facts {
                 table.set("timeout", Str::clone(timeout));
             }
         }
-        if self.is_unit_stop(rsc, task)
+        if self.is_unit_job(rsc, task)
             && !table.contains("timeout")
-            && self.avoids_fencing_for(rsc)
+            && let Some(status) = self.own_status()
         {
-            // systemd gives a unit 90 s. With the usual default, a planned move would get its node fenced.
-            table.set("timeout", "100s");
+            let kind = &self.rscs[rsc].agent.kind;
+            let seconds = super::unit_timeouts::timeout_s(status, kind, *task == Verb::Stop);
+            table.set("timeout", format!("{seconds}s"));
         }
         let timeout_ms = parse_timeout_ms(table.get("timeout"));
         table.set("timeout", timeout_ms.to_string());

@@ -6,6 +6,7 @@
 //! the unit: every action reconnects and continues until its timeout.
 
 mod adoption;
+pub mod boot_gate;
 mod bus;
 mod cgroup;
 mod drop_in;

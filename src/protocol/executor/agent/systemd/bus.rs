@@ -65,6 +65,10 @@ pub(super) trait Unit {
     default_service = "org.freedesktop.systemd1"
 )]
 trait Service {
+    #[zbus(property(emits_changed_signal = "false"), name = "TimeoutStartUSec")]
+    fn timeout_start_us(&self) -> zbus::Result<u64>;
+    #[zbus(property(emits_changed_signal = "false"), name = "TimeoutStopUSec")]
+    fn timeout_stop_us(&self) -> zbus::Result<u64>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn control_group(&self) -> zbus::Result<String>;
     #[zbus(property(emits_changed_signal = "false"))]
@@ -123,6 +127,15 @@ impl UnitProxy<'_> {
     /// Returns the cgroup of a service, relative to the root of the hierarchy.
     pub(super) async fn control_group(&self) -> zbus::Result<String> {
         self.service().await?.control_group().await
+    }
+
+    /// Returns a service's start and stop timeouts in microseconds.
+    pub(super) async fn timeouts_us(&self) -> zbus::Result<(u64, u64)> {
+        let service = self.service().await?;
+        Ok((
+            service.timeout_start_us().await?,
+            service.timeout_stop_us().await?,
+        ))
     }
 
     /// Returns what a service needs from the host; nothing if it has its own view of the file system.

@@ -16,7 +16,7 @@ pub(super) const TARGET: &str = "systole-resources.target";
 const TARGET_TEXT: &str = "[Unit]\nDescription=Cluster Controlled Units\n\
     Before=pacemaker.service pacemaker_remote.service systole.service systole-remote.service\n";
 
-fn path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
+pub(super) fn path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
     let directory = agent_env.units.join(format!("{unit}.d"));
     directory.join("50-pacemaker.conf")
 }
@@ -48,6 +48,8 @@ pub(super) fn write(agent_env: &AgentEnvironment, unit: &str) -> bool {
                 "failed to write {}: {error}; systemd may restart or stop {unit} by itself",
                 file.display()
             );
+            // The unit's start depends on the file, and an empty one fits into a full `/run`.
+            let _ = fs::File::create_new(&file);
             false
         });
     }
@@ -55,7 +57,7 @@ pub(super) fn write(agent_env: &AgentEnvironment, unit: &str) -> bool {
 }
 
 /// Replaces a file atomically, because another action may be reloading systemd.
-fn replace(file: &Path, text: &str, unit: &str) -> io::Result<bool> {
+pub(super) fn replace(file: &Path, text: &str, unit: &str) -> io::Result<bool> {
     if fs::read_to_string(file).is_ok_and(|old| old == text) {
         return Ok(false);
     }

@@ -44,6 +44,25 @@ pub async fn inspect_units(
     Ok(reports)
 }
 
+/// Returns the start and stop timeouts of a unit in microseconds, if it is a service.
+///
+/// # Errors
+/// Fails if systemd cannot be reached.
+pub async fn timeouts_us(
+    agent_env: &AgentEnvironment,
+    kind: &str,
+) -> zbus::Result<Option<(u64, u64)>> {
+    let name = unit_name(kind);
+    let manager = ManagerProxy::connect(agent_env).await?;
+    let Ok(unit) = manager.unit(&name).await else {
+        return Ok(None);
+    };
+    match name.ends_with(".service") && unit.load_state().await? == "loaded" {
+        true => unit.timeouts_us().await.map(Some),
+        false => Ok(None),
+    }
+}
+
 async fn inspect(manager: &ManagerProxy<'static>, name: &str) -> zbus::Result<UnitReport> {
     let unit = manager.unit(name).await?;
     let mut obstacle = match unit.load_state().await?.as_str() {
@@ -84,6 +103,9 @@ async fn inspect(manager: &ManagerProxy<'static>, name: &str) -> zbus::Result<Un
         name: name.to_owned(),
         obstacle,
         is_active: unit.active_state().await? == "active",
-        is_enabled: unit.unit_file_state().await.is_ok_and(|it| it == "enabled"),
+        is_enabled: unit
+            .unit_file_state()
+            .await
+            .is_ok_and(|it| matches!(&*it, "enabled" | "enabled-runtime")),
     })
 }

@@ -1,0 +1,162 @@
+//! Follows the systemd units in the configuration: gates them, so that only the cluster starts them,
+//! and records their own timeouts for the policy engine.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::cib::{Cib, Command, config::constraint};
+use crate::executor::agent::AgentEnvironment;
+use crate::executor::agent::systemd::{self, boot_gate, inspection};
+use crate::policy::facts::{self, unit_timeouts};
+use crate::raft::Raft;
+use crate::terms::NodeId;
+use crate::xml::Element;
+use crate::{clock, coordinator, incidents};
+
+/// How soon an edited unit file is noticed, and a failure is retried.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The units of the configuration.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Units {
+    /// The agent types, as the resources name them.
+    kinds: BTreeSet<String>,
+    /// The full names of those that may run on one node only, and that are managed here.
+    exclusive: BTreeSet<String>,
+}
+
+fn units_of(cib: &Cib, node: &str) -> Units {
+    let mut root = cib.root().clone();
+    root.child_or_new("status").retain_children(|_| false);
+    let facts = facts::read(&root, &clock::input_at(clock::wall_s()));
+    let in_maintenance = facts
+        .nodes
+        .iter()
+        .any(|it| it.name == node && it.maintenance);
+    // Where the cluster does not look for a resource, its unit may serve something else.
+    let constraints = cib
+        .section("constraints")
+        .into_iter()
+        .flat_map(Element::children);
+    let limited = constraints.filter(|it| {
+        it.get("resource-discovery")
+            .is_some_and(|it| it != "always")
+    });
+    let undiscovered: BTreeSet<&str> = limited.flat_map(constraint::referenced_resources).collect();
+    let mut units = Units::default();
+    for (at, rsc) in facts.rscs.enumerate() {
+        let agent = crate::terms::AgentName::new(&rsc.agent.class, None, &rsc.agent.kind);
+        if !rsc.is_primitive() || !systemd::is_unit(&agent) {
+            continue;
+        }
+        units.kinds.insert(rsc.agent.kind.to_string());
+        // The cluster itself may need a cloned unit, such as a VPN, before it can start anything.
+        let top = &facts.rscs[facts.root_of(at)];
+        let is_exclusive = top.clone_facts().is_none()
+            && top.bundle().is_none()
+            && [rsc, top]
+                .iter()
+                .all(|it| !undiscovered.contains(it.xml_id.as_str()));
+        if is_exclusive && rsc.flags.managed && !in_maintenance {
+            units.exclusive.insert(systemd::unit_name(&rsc.agent.kind));
+        }
+    }
+    units
+}
+
+/// Runs for as long as the daemon does. Only the system's own daemon, `is_system`, writes to `/etc`.
+pub(super) async fn run_loop(raft: Raft, me: NodeId, agent_env: AgentEnvironment, is_system: bool) {
+    if !agent_env.units.is_dir() {
+        return;
+    }
+    // A log that is still being replayed would release the units.
+    while raft.barrier().await.is_err() {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let mut states = raft.watch();
+    loop {
+        let cib = states.borrow_and_update().cib.clone();
+        let (input, node) = (cib.clone(), agent_env.node.clone());
+        let read = tokio::task::spawn_blocking(move || match has_units(&input) {
+            true => units_of(&input, node.as_str()),
+            false => Units::default(),
+        });
+        let Ok(units) = read.await else { return };
+        if is_system && let Err(e) = boot_gate::set_gated(&agent_env, &units.exclusive).await {
+            tracing::warn!(
+                "failed to update the drop-ins of managed units, so one may start at boot: {e}"
+            );
+        }
+        let timeouts = read_timeouts(&agent_env, &units.kinds).await;
+        if let Some(timeouts) =
+            timeouts.filter(|it| recorded(&cib, me).is_some_and(|old| old != it))
+        {
+            let state = Element::new("node_state").with("id", me.to_string());
+            let command = Command::modify("status", state.with(unit_timeouts::ATTRIBUTE, timeouts));
+            let _ = incidents::write_status(&raft, command).await;
+        }
+        let changed = states.wait_for(|now| {
+            let is_same = |(a, b): (&Element, &Element)| a.ptr_eq(b);
+            !now.cib
+                .configuration()
+                .zip(cib.configuration())
+                .is_some_and(is_same)
+                || recorded(&now.cib, me) != recorded(&cib, me)
+        });
+        if let Ok(Err(_)) = tokio::time::timeout(REFRESH_INTERVAL, changed).await {
+            return;
+        }
+    }
+}
+
+fn has_units(cib: &Cib) -> bool {
+    let all = cib.section("resources").into_iter();
+    (all.flat_map(Element::descendants))
+        .any(|it| matches!(it.get("class"), Some("systemd" | "service")))
+}
+
+/// Returns this node's record, or `None` if it has no state yet.
+fn recorded(cib: &Cib, me: NodeId) -> Option<&str> {
+    let state = coordinator::state_of(cib, me)?;
+    Some(state.get(unit_timeouts::ATTRIBUTE).unwrap_or_default())
+}
+
+async fn read_timeouts(agent_env: &AgentEnvironment, kinds: &BTreeSet<String>) -> Option<String> {
+    let mut entries = Vec::new();
+    for kind in kinds {
+        let read = inspection::timeouts_us(agent_env, kind);
+        let timeouts = tokio::time::timeout(Duration::from_secs(10), read)
+            .await
+            .ok()?
+            .ok()?;
+        entries.extend(timeouts.map(|(start, stop)| unit_timeouts::entry(kind, start, stop)));
+    }
+    Some(entries.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::xml::Limits;
+
+    #[test]
+    fn only_managed_single_instance_units_are_gated() {
+        let unit = |id: &str, body: &str| {
+            format!("<primitive id='{id}' class='systemd' type='{id}'>{body}</primitive>")
+        };
+        let unmanaged = "<meta_attributes id='m'><nvpair id='p' name='is-managed' value='false'/>\
+                         </meta_attributes>";
+        let text = format!(
+            "<cib><configuration><resources><group id='g'>{}</group><clone id='c'>{}</clone>{}{}\
+             </resources><constraints><rsc_location id='l' rsc='own' node='n1' score='-INFINITY' \
+             resource-discovery='never'/></constraints></configuration></cib>",
+            unit("db", ""),
+            unit("vpn", ""),
+            unit("old", unmanaged),
+            unit("own", ""),
+        );
+        let units = units_of(&Cib::parse(text, &Limits::CIB).unwrap(), "n1");
+        assert_eq!(Vec::from_iter(units.exclusive), ["db.service"]);
+        assert_eq!(units.kinds.len(), 4);
+    }
+}
