@@ -65,6 +65,15 @@ enum MayRun {
     No,
 }
 
+/// Whether a monitor may miss what `stop` would stop: it has another agent, or it is a recurring one
+/// whose parameters have been changed while the resource was unmanaged.
+fn misses(monitor: &OperationCommand, stop: &Invocation) -> bool {
+    let has_changed = |(name, value): &(String, String)| {
+        !name.starts_with("CRM_meta_") && monitor.param(name).is_some_and(|it| it != value)
+    };
+    stop.agent != monitor.agent || monitor.recurring() && stop.params.iter().any(has_changed)
+}
+
 impl CachedResourceHistory {
     /// Records a finished agent run. A later stop gets the same parameters.
     pub(super) fn record_run(&mut self, command: &OperationCommand, outcome: &Outcome) {
@@ -87,9 +96,7 @@ impl CachedResourceHistory {
         }
         match (&command.op.task, is_running) {
             (Verb::Stop, true) => self.may_run = MayRun::No,
-            // Another agent cannot tell that the resource has stopped.
-            (Verb::Monitor, false)
-                if self.teardown().is_some_and(|it| it.agent != command.agent) => {}
+            (Verb::Monitor, false) if self.teardown().is_some_and(|it| misses(command, it)) => {}
             (Verb::Monitor, _) if outcome.rc.0 == 7 => self.may_run = MayRun::No,
             // A failed monitor or a notification leaves the state unchanged. In particular, a
             // notification can run after the stop.

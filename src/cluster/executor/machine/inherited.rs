@@ -5,8 +5,8 @@
 //! resource runs, and records their digests. It also finds an instance that the new parameters
 //! would not identify, such as the previous IP address.
 //!
-//! If the agent has changed and does not find the resource, the previous agent is asked too. That also
-//! holds after a cleanup.
+//! If the agent has changed, or after a cleanup, a probe that does not find the resource is repeated
+//! with the definition with which it was started.
 
 use super::*;
 use crate::executor::history::is_meta;
@@ -42,6 +42,16 @@ impl InheritedResources {
     pub(super) fn prepare(&mut self, op: &mut QueuedOp) {
         let command = &mut op.command;
         if command.changes_state() {
+            // A monitor that fails during a cleanup takes the place of the probe.
+            let cleaned = self.cleaned.remove(&command.op.rsc);
+            let cleaned =
+                cleaned.filter(|it| command.op.task == Verb::Stop && it.0 == command.agent);
+            if let Some((_, params)) = cleaned {
+                command.params.retain(|it| is_meta(&it.0));
+                command
+                    .params
+                    .extend(params.into_iter().filter(|it| !is_meta(&it.0)));
+            }
             self.take(&command.op.rsc);
         } else if command.op.task == Verb::Monitor
             && !command.recurring()
@@ -74,14 +84,22 @@ impl InheritedResources {
         if command.op.task != Verb::Monitor || command.recurring() {
             return false;
         }
-        let previous = self
-            .take(&command.op.rsc)
-            .filter(|it| it.0 != command.agent);
         let is_stopped = outcome.rc == OcfExit::NOT_RUNNING;
-        // The previous agent may have been the mistake.
+        let previous = self.take(&command.op.rsc);
+        let identifying = |params: &[(String, String)]| -> BTreeSet<(String, String)> {
+            let own = params
+                .iter()
+                .filter(|it| !is_meta(&it.0) && !self.operation_params.contains(&it.0));
+            own.cloned().collect()
+        };
+        let previous = previous.filter(|(agent, params)| {
+            *agent != command.agent
+                || is_stopped && identifying(params) != identifying(&command.params)
+        });
+        // The previous definition may have been the mistake.
         let is_rejected = matches!(outcome.rc.0, 2 | 5 | 6);
         let next = match (op.configured.take(), previous) {
-            (Some(it), _) if is_stopped || it.0 != command.agent && is_rejected => it,
+            (Some(it), _) if is_stopped || is_rejected => it,
             (None, Some((agent, mut params))) if !matches!(outcome.rc.effective().0, 0 | 8) => {
                 params.retain(|it| !is_meta(&it.0));
                 params.extend(command.params.iter().filter(|it| is_meta(&it.0)).cloned());
