@@ -15,6 +15,15 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("failed_stops::replaced_agent_is_not_forgotten", || {
         on_stage_of(3, false, replaced_agent_is_not_forgotten)
     }),
+    (
+        "failed_stops::resource_that_never_ran_fences_nobody",
+        || {
+            on_stage_of(3, false, |stage| {
+                add(stage, "broken", "it never ran there");
+                assert_eq!(count_in_logs(stage, "fencing operation started"), 0);
+            })
+        },
+    ),
     ("failed_stops::broken_agent_fences_one_node", || {
         on_stage_of(3, false, broken_agent_fences_one_node)
     }),
@@ -100,7 +109,20 @@ fn replaced_agent_is_not_forgotten(stage: &Stage<'_>) {
 }
 
 fn broken_agent_fences_one_node(stage: &Stage<'_>) {
-    add(stage, "broken", "it has had a node fenced already");
+    // It is found running where it must not.
+    std::fs::write(
+        stage
+            .lab
+            .disk("host3")
+            .join("agents/ocf/systole/picky.runs"),
+        "",
+    )
+    .unwrap();
+    add(
+        stage,
+        "broken\nlocation away bad -inf: host3",
+        "it has had a node fenced already",
+    );
     let is_held = || stage.lab.holders(stage.vip).len() == 1;
     stage.cluster.wait("the address", 30_000, is_held).unwrap();
     std::thread::sleep(std::time::Duration::from_secs(2));

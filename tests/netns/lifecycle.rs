@@ -150,7 +150,8 @@ fn peer_with_a_failed_stop_is_fenced_once(stage: &Stage<'_>) {
     std::fs::write(&agent, "#!/bin/sh\n[ $1 != monitor ] || exit 7\nexit 1\n").unwrap();
     std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).unwrap();
     let fault_us = systole_host::clock::boot_us();
-    let xml = r#"<primitive id="stuck" class="ocf" provider="systole" type="stuck"/>"#;
+    let xml = r#"<primitive id="stuck" class="ocf" provider="systole" type="stuck"><operations>
+        <op id="stuck-stop" name="stop" interval="0" on-fail="fence"/></operations></primitive>"#;
     let program = stage.lab.program().display().to_string();
     let argv = [&program, "cibadmin", "-C", "-o", "resources", "-X", xml];
     stage.cluster.run(&leader, &argv).unwrap();

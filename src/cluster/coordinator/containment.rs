@@ -16,6 +16,7 @@
 use std::collections::BTreeSet;
 
 use super::{cib_diff, join, ownership};
+use crate::cib::status::node_state::NodeState;
 use crate::cib::{Cib, Command};
 use crate::degradation::Degradation;
 use crate::policy::Input;
@@ -109,6 +110,15 @@ impl<'a> History<'a> {
         matches!(self.result("_last_failure_0"), Some(("stop", _)))
     }
 
+    fn could_not_run_stop(self) -> bool {
+        let stops = self
+            .ops
+            .children()
+            .filter(|it| it.get("operation") == Some("stop"));
+        let mut reasons = stops.filter_map(|it| it.get("exit-reason"));
+        reasons.any(|it| it.starts_with(systole_protocol::executor::NOT_RUN_PREFIX))
+    }
+
     fn entry(self, tag: &str) -> Element {
         let entry = Element::new(tag).with("resource", self.resource);
         entry.with("node-id", self.node_id).with("node", self.node)
@@ -131,6 +141,9 @@ impl<'a> History<'a> {
         match self.result("_last_0")? {
             ("monitor", "6") if was_active(cib, self) => noted,
             ("monitor" | "start", "6") | ("start", "2") => Some(noted.unwrap_or_else(note)),
+            ("start", rc) if !matches!(rc, "0" | "193") && !may_have_run(cib, self.resource) => {
+                Some(noted.unwrap_or_else(note))
+            }
             ("stop", rc) if rc != "0" => noted,
             _ => None,
         }
@@ -155,6 +168,22 @@ impl<'a> History<'a> {
 fn was_active(cib: &Cib, history: History<'_>) -> bool {
     let owner = ownership::find(cib, history.node_id, history.resource);
     owner.is_some_and(|it| !it.stop_failed() || it.has_role())
+}
+
+/// Whether a resource has run on some node, or the history that would show it is gone with a lost node.
+fn may_have_run(cib: &Cib, resource: &str) -> bool {
+    let was_stopped = |it: History<'_>| {
+        base(it.resource) == base(resource)
+            && it.result("_last_0") == Some(("stop", "0"))
+            && !matches!(it.result("_last_failure_0"), Some(("start", _)))
+    };
+    let mut states = cib
+        .status()
+        .into_iter()
+        .flat_map(|it| it.children_named("node_state"));
+    successes(cib, resource).next().is_some()
+        || histories(cib).any(was_stopped)
+        || states.any(|it| !NodeState::read(it).is_active())
 }
 
 /// Returns a digest of the configuration that a resource's parameters come from.
@@ -272,6 +301,8 @@ impl<'a> Decision<'a> {
             let earlier = self.entries.iter().find(is_own);
             if has(&self.entries, "rejected", history) {
                 blocked.push((history, Reason::Configuration));
+            } else if history.could_not_run_stop() {
+                blocked.push((history, Reason::NotRun));
             } else if earlier.is_some_and(|it| !history.is_named_by(it) || !is_unfenced(cib, it)) {
                 blocked.push((history, Reason::Repeated));
             } else if votes.depends_on(cib, history.node_id, &fenced) {

@@ -92,6 +92,7 @@ pub struct Machine {
     pub(super) inherited: InheritedResources,
     /// The failures that the last step has not reported, for the log.
     pub(super) tolerated_failures: Vec<(OpKey, Outcome)>,
+    carrier_grace: super::recurring::CarrierGrace,
 }
 
 /// Placeholder for the coordinator's UUID in the key of an operation that no coordinator requested.
@@ -123,6 +124,7 @@ impl Machine {
             journal: OperationJournal::default(),
             inherited: InheritedResources::default(),
             tolerated_failures: Vec::new(),
+            carrier_grace: Default::default(),
         }
     }
 
@@ -195,6 +197,8 @@ impl Machine {
             Event::Resume => self.resume(now),
             Event::StopSuspended => self.stop_suspended(now, effects),
             Event::Interrupt(resources) => self.interrupt(&resources, effects),
+            Event::LossTimeout(ms) => self.carrier_grace.ms = ms,
+            Event::IndependentAddresses(ids) => self.carrier_grace.exempt = ids,
             Event::Tick => {}
         }
     }
@@ -759,7 +763,10 @@ impl Machine {
             }
             return;
         }
-        if (rsc.recurring.get_mut(&command.op)).is_some_and(|it| it.tolerates(&outcome)) {
+        let grace_ms = self.carrier_grace.of(&id);
+        if (rsc.recurring.get_mut(&command.op)).is_some_and(|it| {
+            it.awaits_carrier(&outcome, now.mono, grace_ms) || it.tolerates(&outcome)
+        }) {
             let failure = std::mem::replace(&mut outcome, Outcome::done(command.key.target_rc));
             self.tolerated_failures.push((command.op.clone(), failure));
         }

@@ -25,6 +25,26 @@ pub(super) struct RecurringOp {
     is_outdated: bool,
     /// The number of runs in a row that have failed.
     failures: u32,
+    /// Until when the present loss of its carrier is tolerated.
+    carrier_deadline: Option<Mono>,
+}
+
+/// How long the monitor of an address tolerates a lost carrier.
+#[derive(Debug, Default)]
+pub(super) struct CarrierGrace {
+    pub(super) ms: u64,
+    /// Independent addresses, whose move costs nothing.
+    pub(super) exempt: std::collections::BTreeSet<crate::terms::RscId>,
+}
+
+impl CarrierGrace {
+    pub(super) fn of(&self, rsc: &crate::terms::RscId) -> u64 {
+        if self.exempt.contains(rsc) {
+            0
+        } else {
+            self.ms
+        }
+    }
 }
 
 /// The transition does not wait for an operation whose start delay is longer than this.
@@ -42,6 +62,7 @@ impl RecurringOp {
             due,
             is_outdated: false,
             failures: 0,
+            carrier_deadline: None,
         }
     }
 
@@ -83,9 +104,23 @@ impl RecurringOp {
         }
     }
 
+    /// Returns whether an outcome is a lost carrier that has lasted less than `grace_ms`. An interruption
+    /// that fences no node must not restart what depends on an address either.
+    pub(super) fn awaits_carrier(&mut self, outcome: &Outcome, now: Mono, grace_ms: u64) -> bool {
+        let reason = outcome.reason.as_deref().unwrap_or_default();
+        let has_lost_carrier = reason.ends_with(systole_host::vip::NO_CARRIER_HINT);
+        self.carrier_deadline =
+            has_lost_carrier.then(|| self.carrier_deadline.unwrap_or(now.plus(grace_ms)));
+        self.carrier_deadline.is_some_and(|at| now < at)
+    }
+
     /// Counts an outcome, and returns whether it is a failure that is not to be reported. A resource
-    /// that is active or promoted although it should not be is always reported.
+    /// that is active or promoted although it should not be is always reported, and an agent that
+    /// could not be run never is.
     pub(super) fn tolerates(&mut self, outcome: &Outcome) -> bool {
+        if outcome.is_not_run() {
+            return true;
+        }
         let (expected, rc) = (OcfExit(self.command.key.target_rc), outcome.rc.effective());
         let limit = self
             .command
@@ -111,6 +146,9 @@ impl RecurringOp {
             true => now,
             false => now.plus(self.command.op.interval_ms),
         });
+        if let Some(deadline) = self.carrier_deadline.filter(|at| now < *at) {
+            self.due = self.due.min(Some(deadline));
+        }
         let result = (outcome.status, outcome.rc);
         let is_changed = self.last_reported != Some(result);
         self.changed_s = Some(match self.last_reported.zip(self.changed_s) {

@@ -255,6 +255,10 @@ pub enum Event {
     ReportAll,
     /// A resource's state is known to have changed: run its recurring operations now.
     MonitorNow(RscId),
+    /// How long a silent node is tolerated, in milliseconds. So is an address without a carrier.
+    LossTimeout(u64),
+    /// The addresses for which a lost carrier is a failure at once.
+    IndependentAddresses(std::collections::BTreeSet<RscId>),
     /// A timer expired.
     Tick,
 }

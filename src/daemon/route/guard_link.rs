@@ -95,7 +95,12 @@ impl GuardLink {
 }
 
 impl Router {
-    pub(super) fn apply_stop_plan(&mut self, plan: Arc<StopPlan>, rules: Arc<StopRules>) {
+    /// Returns the independent addresses.
+    pub(super) fn apply_stop_plan(
+        &mut self,
+        plan: Arc<StopPlan>,
+        rules: Arc<StopRules>,
+    ) -> BTreeSet<RscId> {
         let short = (plan.iter()).filter(|(_, it)| it.undertaking.short_lease_ms.is_some());
         let addresses: BTreeSet<RscId> = short.map(|(id, _)| id.clone()).collect();
         self.guard.gate_check_at =
@@ -103,7 +108,7 @@ impl Router {
         if let Some(file) = self.guard.lease_file.clone() {
             self.executor
                 .local_resources()
-                .set_short_leases(addresses, file);
+                .set_short_leases(addresses.clone(), file);
         }
         let mut guard = self.guard.client();
         guard.set_awaiting_device(rules.resources_awaiting_device());
@@ -112,6 +117,7 @@ impl Router {
         self.executor
             .set_managed_resources(rules.managed_resources());
         self.reports.set_rules(rules);
+        addresses
     }
 
     pub(super) async fn poll_gate(&mut self) {

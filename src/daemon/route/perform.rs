@@ -65,10 +65,19 @@ impl Router {
             Effect::Presence(event) => self.presence.send(event).await,
             Effect::Attributes(event) => self.attributes.send(event).await,
             Effect::Guard(lease) => self.guard.send_lease(lease),
-            Effect::StopPlan(plan, rules) => self.apply_stop_plan(plan, rules),
-            Effect::LossTimeout(ms) => self
-                .raft
-                .set_loss_timeout(std::time::Duration::from_millis(ms)),
+            Effect::StopPlan(plan, rules) => {
+                let independent = self.apply_stop_plan(plan, rules);
+                self.executor
+                    .send(crate::executor::Event::IndependentAddresses(independent))
+                    .await;
+            }
+            Effect::LossTimeout(ms) => {
+                self.raft
+                    .set_loss_timeout(std::time::Duration::from_millis(ms));
+                self.executor
+                    .send(crate::executor::Event::LossTimeout(ms))
+                    .await;
+            }
             Effect::HandOver => {
                 let raft = self.raft.clone();
                 tokio::spawn(async move {

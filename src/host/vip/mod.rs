@@ -29,6 +29,7 @@ mod session;
 mod state_files;
 
 use crate::ocf;
+pub use plan::NO_CARRIER_HINT;
 
 pub(crate) use in_process::InProcessAgent;
 pub(crate) use link_monitor::monitor as monitor_link_watcher;

@@ -192,11 +192,14 @@ pub(crate) fn check(config: &AddressConfig, snapshot: &NetworkSnapshot) -> Healt
     Health::Running { link: link.index }
 }
 
+/// Ends the exit reason of a monitor whose interface has no carrier.
+pub const NO_CARRIER_HINT: &str = "check cable and switch";
+
 /// Describes why an interface cannot carry the address.
 pub(crate) fn describe_link_problem(link: &LinkInfo) -> String {
     if link.up {
         format!(
-            "interface {} has no link (state {}); check cable and switch",
+            "interface {} has no link (state {}); {NO_CARRIER_HINT}",
             link.name, link.state
         )
     } else {

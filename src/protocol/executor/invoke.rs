@@ -180,7 +180,10 @@ fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outco
         %error,
         "failed to run agent for {operation} of {resource}: {error}"
     );
-    Outcome::failed(status, rc, error.to_string())
+    match status {
+        ExecStatus::Error => Outcome::not_run(rc, error),
+        _ => Outcome::failed(status, rc, error.to_string()),
+    }
 }
 
 fn log_output(call: &Invocation, output: &process::ProcessOutput, secrets: &[String]) {

@@ -74,7 +74,21 @@ pub struct Outcome {
     pub killed: bool,
 }
 
+/// Begins the exit reason of an operation whose agent could not be run.
+pub const NOT_RUN_PREFIX: &str = "could not run the agent: ";
+
 impl Outcome {
+    /// Returns the outcome of an agent that is installed, but could not be run.
+    pub fn not_run(rc: OcfExit, cause: impl std::fmt::Display) -> Self {
+        Self::failed(ExecStatus::Error, rc, format!("{NOT_RUN_PREFIX}{cause}"))
+    }
+
+    /// Whether the agent could not be run, which says nothing about the resource.
+    pub fn is_not_run(&self) -> bool {
+        let reason = self.reason.as_deref().unwrap_or_default();
+        self.status == ExecStatus::Error && reason.starts_with(NOT_RUN_PREFIX)
+    }
+
     /// Returns the outcome of an agent that exited normally.
     pub fn done(rc: i32) -> Self {
         Self {

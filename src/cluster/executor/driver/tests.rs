@@ -276,7 +276,10 @@ async fn reports_agents_that_cannot_be_run() {
         "{reason}"
     );
     fixture.agent("noexec", "#!/bin/sh\n", 0o644);
-    let denied = format!("{}: Permission denied", path("noexec"));
+    let denied = format!(
+        "could not run the agent: {}: Permission denied",
+        path("noexec")
+    );
     assert_eq!(
         fixture.stop_new("noexec", 5000).await,
         (ExecStatus::Error, 4, denied)

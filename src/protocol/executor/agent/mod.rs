@@ -108,7 +108,10 @@ pub fn outcome(
             if *number == ENOENT && program.exists() {
                 reason.push_str(" (the interpreter in its first line is missing)");
             }
-            failed(status, rc, reason)
+            match status {
+                ExecStatus::Error => Outcome::not_run(rc, reason),
+                _ => failed(status, rc, reason),
+            }
         }
     };
     outcome.run_ms = output.run_ms;
