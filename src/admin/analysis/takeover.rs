@@ -93,6 +93,11 @@ pub fn takeover_delays(
             (Some("nothing"), _) => TakeoverDelay::Confirmation,
             (Some("lease" | "watchdog"), Some(it)) => match it.on_loss {
                 LeaseExpiryAction::Keep => TakeoverDelay::Confirmation,
+                LeaseExpiryAction::Stop
+                    if it.backstop == crate::coordinator::ownership::Backstop::Nothing =>
+                {
+                    TakeoverDelay::Confirmation
+                }
                 LeaseExpiryAction::Ignore => continue,
                 LeaseExpiryAction::Stop | LeaseExpiryAction::Demote => {
                     let budget = TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms + it.budget_ms));

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use systole_host::vip::list;
 
 use crate::cib::{Cib, upgrade};
-use crate::coordinator::ownership::{ExpiryCommitment, LeaseExpiryAction};
+use crate::coordinator::ownership::{Backstop, ExpiryCommitment, LeaseExpiryAction};
 use crate::graph;
 use crate::policy::constraints::{self, Constraints, OrderEnd, OrderItem};
 use crate::policy::facts::{self, Facts, QuorumPolicy, Rsc};
@@ -46,6 +46,20 @@ pub(crate) struct NodeProtection {
     /// Whether voters are leaving, and the rest are no majority. No node could take over then, so
     /// no service is killed before its timeouts.
     pub(crate) is_quorum_ending: bool,
+    /// How the host is reset if a stop fails.
+    pub(crate) reset: HostReset,
+}
+
+/// The means by which the guard can reset its host.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum HostReset {
+    /// It has none, as in a container.
+    Impossible,
+    /// The kernel's sysrq trigger, which acts at once.
+    #[default]
+    Sysrq,
+    /// A watchdog with this timeout in milliseconds.
+    Watchdog(u64),
 }
 
 /// How a resource can be forced to stop.
@@ -79,6 +93,8 @@ pub(super) struct StopRule {
     removals: usize,
     /// Whether other nodes recover the resource only after a device has fenced this node.
     awaits_device: bool,
+    /// Whether it is state of the kernel or of another daemon, which no kill ends.
+    is_unkillable: bool,
     /// Resources that must stop before this one.
     pub(super) after: BTreeSet<RscId>,
 }
@@ -184,6 +200,14 @@ impl StopRules {
                 done_by.insert(id, end);
             }
         }
+        // A reset must not cut another resource's stop short.
+        let last_ms = commitments.values().map(|it| it.budget_ms).max();
+        for it in commitments
+            .values_mut()
+            .filter(|it| it.backstop == Backstop::Reset)
+        {
+            it.budget_ms = last_ms.unwrap_or_default();
+        }
         commitments
     }
 
@@ -200,9 +224,19 @@ impl StopRules {
             true => ADDRESS_REMOVAL_MS.1 * addresses as u64,
             false => 0,
         };
+        let needs_reset =
+            rule.is_unkillable && rule.on_loss == LeaseExpiryAction::Stop && !rule.awaits_device;
+        let (backstop, done_by_ms) = match self.protection.reset {
+            _ if !needs_reset => (Backstop::Kill, done_by_ms),
+            // The watchdog gets no keepalive while the resource may run without a lease.
+            HostReset::Watchdog(ms) => (Backstop::Kill, done_by_ms.max(ms)),
+            HostReset::Sysrq if !self.protection.is_quorum_ending => (Backstop::Reset, done_by_ms),
+            HostReset::Sysrq | HostReset::Impossible => (Backstop::Nothing, done_by_ms),
+        };
         ExpiryCommitment {
             on_loss: rule.on_loss,
             budget_ms: done_by_ms + per_address_ms + KILL_RESERVE_MS,
+            backstop,
             short_lease_ms,
             is_gated,
         }
@@ -302,7 +336,8 @@ fn build_rule(
                 .any(|it| matches!(&*facts.rscs[*it].agent.kind, "IPaddr2" | list::AGENT))
         });
     let awaits_fencing = facts.options.fencing_enabled && !requires("quorum");
-    let containment = if protection.has_device || NEVER_CONTAINED_AGENTS.contains(&kind) {
+    let is_unkillable = NEVER_CONTAINED_AGENTS.contains(&kind) || kind.ends_with(".mount");
+    let containment = if protection.has_device || is_unkillable {
         Containment::Never
     } else if is_address {
         Containment::Address
@@ -342,6 +377,7 @@ fn build_rule(
             && !is_cloned(facts, index),
         removals: 1 + listed.unwrap_or(0) / LISTED_PER_REMOVAL,
         awaits_device: protection.has_device && awaits_fencing && rsc.needs_fencing(),
+        is_unkillable,
         after: BTreeSet::new(),
     }
 }

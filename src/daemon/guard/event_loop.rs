@@ -66,7 +66,7 @@ pub(super) fn serve(
     mut gate: Option<Gate>,
     stop: impl Fn(GuardJob) -> bool,
 ) -> std::io::Result<()> {
-    let listener = listen(socket)?;
+    let (mut listener, restorer) = super::socket_keeper::KeptListener::bind(socket)?;
     let mut state = GuardState::new(Mono::now());
     let mut journal = journal.and_then(|dir| open_journal(dir, &mut state));
     if watchdog.is_some() {
@@ -93,7 +93,7 @@ pub(super) fn serve(
         match state.decide(now) {
             GuardDecision::Wait(until) => {
                 let until = next_wake(&state, watchdog.as_ref(), gate.as_ref(), now, until);
-                wait_for_input(&listener, &daemons, wakeup_fd, until.since(now).max(1));
+                wait_for_input(listener.get(), &daemons, wakeup_fd, until.since(now).max(1));
             }
             GuardDecision::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_nowayout) => {
                 break true;
@@ -101,7 +101,7 @@ pub(super) fn serve(
             GuardDecision::Leave => {
                 let keepalive_at = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
                 let until = keepalive_at.unwrap_or(now.plus(1_000));
-                wait_for_input(&listener, &daemons, wakeup_fd, until.since(now).max(1));
+                wait_for_input(listener.get(), &daemons, wakeup_fd, until.since(now).max(1));
             }
             decision @ (GuardDecision::Act | GuardDecision::RemoveAddresses) => {
                 // A message that has just arrived may change the decision.
@@ -131,7 +131,7 @@ pub(super) fn serve(
         if let Some(watchdog) = watchdog.as_mut().filter(|_| may_send_keepalive) {
             watchdog.feed_if_due(now);
         }
-        accept_daemons(&listener, &mut daemons);
+        accept_daemons(listener.get(), &mut daemons);
         if receive(&mut daemons, &mut state, watchdog.as_mut()) {
             match &mut watchdog {
                 Some(watchdog) if watchdog.is_nowayout() => watchdog.record_clean_shutdown(),
@@ -145,6 +145,7 @@ pub(super) fn serve(
             }
         }
     };
+    drop(restorer);
     if state.has_successor {
         // Other nodes still rely on the gate. The next guard takes it over with the journal.
         (journal, gate) = (None, None);
@@ -152,7 +153,7 @@ pub(super) fn serve(
     exit(lock, socket, watchdog, journal, gate, stopped)
 }
 
-fn listen(socket: &Path) -> std::io::Result<UnixListener> {
+pub(super) fn listen(socket: &Path) -> std::io::Result<UnixListener> {
     let _ = std::fs::remove_file(socket);
     let listener = UnixListener::bind(socket)?;
     listener.set_nonblocking(true)?;

@@ -34,6 +34,7 @@ mod probe;
 pub(super) mod process;
 mod sbd_poller;
 pub(super) mod sbd_state;
+mod socket_keeper;
 mod stopping;
 mod sysrq;
 mod watch;
@@ -162,6 +163,17 @@ impl From<&Invocation> for StopCall {
             timeout_ms: call.timeout_ms,
         }
     }
+}
+
+/// Opens the means to reset the host without a watchdog. A daemon with a directory of its own, as in
+/// a test, is not entrusted with the host.
+fn open_sysrq(paths: &crate::rpc::Paths) -> Option<sysrq::Sysrq> {
+    paths.is_system().then(sysrq::Sysrq::open)?.ok()
+}
+
+/// Whether the guard resets the host if the stop of something that cannot be killed fails.
+pub(super) fn may_reset_host(paths: &crate::rpc::Paths) -> bool {
+    open_sysrq(paths).is_some()
 }
 
 /// Returns the path of the guard's socket in this data directory.

@@ -114,6 +114,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     let (jobs, inbox) = mpsc::channel::<(GuardJob, mpsc::Sender<Progress>)>();
     let watcher_env = agent_env.clone();
     let gate = Gate::start(&paths.data);
+    let sysrq = super::open_sysrq(&paths);
     let watcher = std::thread::spawn(move || {
         if let Err(e) = process::set_realtime_priority() {
             tracing::warn!(
@@ -135,7 +136,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
                 // The guard is in the daemon's cgroup, so it finds the resources' cgroups relative to
                 // its own.
                 let groups = ControlGroup::base(watcher_env.node.as_str());
-                let deadlines = stopping::kill_deadlines(&job.tasks);
+                let deadlines = stopping::deadlines(&job.tasks, Mono::now());
                 let (progress, reports) = mpsc::channel();
                 jobs.send((job, progress)).is_ok()
                     && stopping::enforce_deadlines(
@@ -143,6 +144,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
                         groups.as_ref(),
                         deadlines,
                         &reports,
+                        || sysrq.iter().for_each(super::sysrq::Sysrq::reset),
                     )
             },
         )

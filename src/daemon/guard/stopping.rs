@@ -26,28 +26,58 @@ const LINGERING_AGENTS: [&str; 3] = ["vrrp", "VirtualServer", "Director"];
 pub(super) enum Progress {
     /// This resource's cgroup must not be killed at its deadline.
     Done(RscId),
+    /// This resource has certainly stopped.
+    Stopped(RscId),
     /// All tasks have ended; true if everything has certainly stopped.
     Finished(bool),
 }
 
-/// When each resource's cgroup is to be killed, and its agent.
-type KillDeadlines = BTreeMap<RscId, (Mono, AgentName)>;
+/// A deadline that passed longer ago than this, as for a resource that was found running, is no reason
+/// to reset the host before a stop has been tried.
+const FRESH_DEADLINE_MS: u64 = 2_000;
 
-pub(super) fn kill_deadlines(tasks: &[StopTask]) -> KillDeadlines {
-    let entry = |StopTask { call, kill_at, .. }: &StopTask| {
-        Some((call.rsc.clone(), ((*kill_at)?, call.agent.clone())))
-    };
-    tasks.iter().filter_map(entry).collect()
+/// What the real-time thread does unless the resources stop first.
+pub(super) struct Deadlines {
+    /// When each resource's cgroup is to be killed, and its agent.
+    kills: BTreeMap<RscId, (Mono, AgentName)>,
+    /// When the host is reset for each resource.
+    resets: BTreeMap<RscId, Mono>,
 }
 
-/// Kills cgroups at their deadlines until the job is finished, and returns its result. It touches
-/// no disk and starts no process, so it meets the deadlines even if agents or systemd hang.
+pub(super) fn deadlines(tasks: &[StopTask], now: Mono) -> Deadlines {
+    let kill = |StopTask { call, kill_at, .. }: &StopTask| {
+        Some((call.rsc.clone(), ((*kill_at)?, call.agent.clone())))
+    };
+    let reset = |task: &StopTask| {
+        let at = match task.kill_at.filter(|_| task.resets_host)? {
+            at if now.since(at) > FRESH_DEADLINE_MS => now.plus(task.call.timeout_ms),
+            at => at,
+        };
+        Some((task.call.rsc.clone(), at))
+    };
+    Deadlines {
+        kills: tasks.iter().filter_map(kill).collect(),
+        resets: tasks.iter().filter_map(reset).collect(),
+    }
+}
+
+/// Kills cgroups or resets the host at the deadlines until the job is finished, and returns its
+/// result. It touches no disk and starts no process, so it meets the deadlines even if agents or
+/// systemd hang.
 pub(super) fn enforce_deadlines(
     agent_env: &AgentEnvironment,
     groups: Option<&ControlGroup>,
-    mut deadlines: KillDeadlines,
+    Deadlines {
+        kills: mut deadlines,
+        mut resets,
+    }: Deadlines,
     progress: &Receiver<Progress>,
+    reset_host: impl Fn(),
 ) -> bool {
+    let reset_for = |rsc: &RscId| {
+        tracing::error!(resource = %rsc, "{rsc} has not stopped and cannot be killed: resetting this host");
+        reset_host();
+    };
     loop {
         let now = Mono::now();
         for (rsc, (_, agent)) in deadlines.extract_if(.., |_, (at, _)| *at <= now) {
@@ -57,10 +87,21 @@ pub(super) fn enforce_deadlines(
                 .and_then(|base| base.child(rsc.as_str()))
                 .map(|it| it.kill());
         }
-        let next = deadlines.values().map(|(at, _)| at).min();
+        if let Some((rsc, _)) = resets.extract_if(.., |_, at| *at <= now).next() {
+            reset_for(&rsc);
+        }
+        let next = deadlines
+            .values()
+            .map(|(at, _)| at)
+            .chain(resets.values())
+            .min();
         match progress.recv_timeout(next.map_or(Duration::from_secs(60), |at| at.wait_from(now))) {
             Ok(Progress::Done(rsc)) => drop(deadlines.remove(&rsc)),
-            Ok(Progress::Finished(stopped)) => return stopped,
+            Ok(Progress::Stopped(rsc)) => drop(resets.remove(&rsc)),
+            Ok(Progress::Finished(stopped)) => {
+                resets.keys().take(1).for_each(reset_for);
+                return stopped;
+            }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return false,
         }
@@ -177,6 +218,9 @@ impl ResourceStopper<'_> {
         // behind.
         if is_clean && (is_lingering || !task.stops) {
             let _ = self.progress.send(Progress::Done(task.call.rsc.clone()));
+        }
+        if is_done {
+            let _ = self.progress.send(Progress::Stopped(task.call.rsc.clone()));
         }
         self.ended
             .send_modify(|ended| ended.extend([task.call.rsc.clone()]));
@@ -317,6 +361,7 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             assert_eq!(runtime.expect("a runtime").block_on(run).rc, OcfExit::OK);
             assert!(self.runs(rsc));
             StopTask {
+                resets_host: false,
                 call,
                 demote_ms: None,
                 stops: true,
@@ -349,8 +394,9 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             assert!(enforce_deadlines(
                 &self.agent_env,
                 None,
-                BTreeMap::new(),
-                &reports
+                deadlines(&[], Mono::now()),
+                &reports,
+                || {}
             ));
             let mut attempts = 0..1000;
             while names.iter().any(|rsc| self.runs(rsc.as_str())) {
@@ -422,5 +468,35 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
         // killed itself.
         calls.dedup();
         assert_eq!(calls, ["stop stuck", "stop fs"]);
+    }
+
+    /// Runs the deadline thread for a mount whose deadline passed this long ago, while an agent
+    /// reports this, and returns whether the host is reset.
+    fn resets_host(late_ms: u64, reports: Vec<Progress>) -> bool {
+        let (node, now) = (Node::new(), Mono::now());
+        let mount = StopTask {
+            kill_at: Some(now),
+            resets_host: true,
+            ..node.started("mount", &[])
+        };
+        let (progress, received) = std::sync::mpsc::channel();
+        reports
+            .into_iter()
+            .for_each(|it| progress.send(it).unwrap());
+        let is_reset = std::cell::Cell::new(false);
+        let deadlines = deadlines(&[mount], now.plus(late_ms));
+        enforce_deadlines(&node.agent_env, None, deadlines, &received, || {
+            is_reset.set(true)
+        });
+        is_reset.get()
+    }
+
+    #[test]
+    fn host_is_reset_unless_what_cannot_be_killed_stops_in_time() {
+        let stopped = || vec![Progress::Stopped("mount".into()), Progress::Finished(true)];
+        assert!(resets_host(0, stopped()));
+        // What is found running long after the lease gets an attempt to stop first.
+        assert!(!resets_host(60_000, stopped()));
+        assert!(resets_host(60_000, vec![Progress::Finished(false)]));
     }
 }

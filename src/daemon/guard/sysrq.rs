@@ -60,6 +60,11 @@ impl Sysrq {
         self.send(b'b');
     }
 
+    /// Resets the machine without syncing anything.
+    pub(super) fn reset(&self) {
+        self.send(b'b');
+    }
+
     fn send(&self, key: u8) {
         if let Err(e) = (&self.0).write_all(&[key]) {
             tracing::error!(

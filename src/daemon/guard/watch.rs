@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{GuardHint, GuardMessage, Lease, StopCall};
 use crate::clock::Mono;
-use crate::coordinator::ownership::{ExpiryCommitment, LeaseExpiryAction};
+use crate::coordinator::ownership::{Backstop, ExpiryCommitment, LeaseExpiryAction};
 use crate::node::stop_plan::{StopPlan, StopStep};
 use crate::node::stop_rules::KILL_RESERVE_MS;
 use crate::seeded::{Bug, seeded};
@@ -122,8 +122,10 @@ pub(crate) struct StopTask {
     pub(crate) stops: bool,
     /// Tasks that must finish before this one begins.
     pub(crate) after: BTreeSet<RscId>,
-    /// When its processes are killed; `None` below cluster level 3 (ownership tracking).
+    /// When its processes are killed; `None` if the stop plan has no step for it.
     pub(crate) kill_at: Option<Mono>,
+    /// Whether the host is reset if it has not stopped by then.
+    pub(crate) resets_host: bool,
 }
 
 /// The guard's next action.
@@ -502,6 +504,7 @@ impl GuardState {
             stops: true,
             after: BTreeSet::new(),
             kill_at: Some(at),
+            resets_host: false,
         };
         short.map(task).collect()
     }
@@ -517,6 +520,7 @@ impl GuardState {
                 .filter(|_| self.promoted.contains(&call.rsc))
                 .map(|it| it.demote_ms),
             stops: step.is_none_or(|it| it.undertaking.on_loss == LeaseExpiryAction::Stop),
+            resets_host: step.is_some_and(|it| it.undertaking.backstop == Backstop::Reset),
             after: step.map(|it| self.predecessors(it)).unwrap_or_default(),
             kill_at: step
                 .filter(|it| !is_route(call, it))

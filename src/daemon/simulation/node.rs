@@ -174,6 +174,7 @@ impl Daemon {
 
 fn settings(me: NodeId, name: &NodeName, runs_resources: bool) -> node::Settings {
     node::Settings {
+        has_sysrq: true,
         me,
         name: name.clone(),
         runs_resources,

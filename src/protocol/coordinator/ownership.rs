@@ -49,6 +49,30 @@ impl LeaseExpiryAction {
     }
 }
 
+/// What ends a resource whose stop fails on a node without a lease. The strictest comes first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Backstop {
+    /// The guard resets the host, because the resource cannot be killed.
+    Reset,
+    /// The guard kills its processes.
+    #[default]
+    Kill,
+    /// Nothing can, so the end of the stop budget proves nothing.
+    Nothing,
+}
+
+impl Backstop {
+    const ALL: [Self; 3] = [Self::Reset, Self::Kill, Self::Nothing];
+
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Reset => "reset",
+            Self::Kill => "",
+            Self::Nothing => "none",
+        }
+    }
+}
+
 /// What a node has committed to do with one resource when its lease expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpiryCommitment {
@@ -65,6 +89,9 @@ pub struct ExpiryCommitment {
     /// not wait for the stop budget.
     #[serde(default)]
     pub is_gated: bool,
+    /// What happens at the end of the stop budget if the stop has not succeeded.
+    #[serde(default)]
+    pub backstop: Backstop,
 }
 
 impl ExpiryCommitment {
@@ -76,6 +103,7 @@ impl ExpiryCommitment {
             budget_ms: self.budget_ms.min(other.budget_ms),
             short_lease_ms: short.into_iter().flatten().min(),
             is_gated: self.is_gated || other.is_gated,
+            backstop: self.backstop.min(other.backstop),
         }
     }
 
@@ -96,6 +124,7 @@ impl ExpiryCommitment {
             .with("budget-ms", self.budget_ms.to_string())
             .with("short-lease-ms", short.unwrap_or_default())
             .with("gated", if self.is_gated { "true" } else { "" })
+            .with("backstop", self.backstop.as_str())
     }
 }
 
@@ -165,6 +194,9 @@ impl<'a> OwnershipEntry<'a> {
             budget_ms: self.attribute("budget-ms").parse().ok()?,
             short_lease_ms: self.attribute("short-lease-ms").parse().ok(),
             is_gated: self.attribute("gated") == "true",
+            backstop: (Backstop::ALL.into_iter())
+                .find(|it| it.as_str() == self.attribute("backstop"))
+                .unwrap_or(Backstop::Nothing),
         })
     }
 
@@ -195,7 +227,7 @@ impl<'a> OwnershipEntry<'a> {
     /// Returns the commitment if it has yet to be fulfilled and the cluster can rely on it.
     pub fn pending_commitment(self) -> Option<ExpiryCommitment> {
         self.commitment().filter(|it| match it.on_loss {
-            LeaseExpiryAction::Stop => !self.stop_failed(),
+            LeaseExpiryAction::Stop => !self.stop_failed() && it.backstop != Backstop::Nothing,
             LeaseExpiryAction::Demote => self.is_promoted(),
             LeaseExpiryAction::Keep | LeaseExpiryAction::Ignore => false,
         })

@@ -14,7 +14,7 @@ use crate::clock::Mono;
 use crate::coordinator::{self, CommandAuthority, WriteId, ownership};
 use crate::lifecycle::{Record, restart};
 use crate::node::stop_plan::StopPlanner;
-use crate::node::stop_rules::{LocalResources, NodeProtection, StopRules};
+use crate::node::stop_rules::{HostReset, LocalResources, NodeProtection, StopRules};
 use crate::node::{claims, convert};
 use crate::presence::{self, PeerState, ShortLease, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
@@ -45,7 +45,7 @@ pub(super) struct TakeoverState {
     pub(super) local: LocalResources,
     /// The node's protection and its transient `maintenance` attribute. The current stop rules were
     /// computed from these two values and the configuration.
-    rules_inputs: Option<(NodeProtection, Option<String>)>,
+    rules_inputs: Option<(NodeProtection, Option<String>, Vec<String>)>,
     /// Whether the stop plan and the ownership record need to be re-evaluated.
     is_stale: bool,
     /// The earliest time of that evaluation.
@@ -124,6 +124,11 @@ impl Machine {
                 .then_some(short_ms),
             is_gated: gated_ms.is_some(),
             is_quorum_ending: Record::read(&self.cib).ends_quorum,
+            reset: match (self.lease.watchdog_ms, self.settings.has_sysrq) {
+                (0, true) => HostReset::Sysrq,
+                (0, false) => HostReset::Impossible,
+                (ms, _) => HostReset::Watchdog(ms),
+            },
         };
         let state = coordinator::state_of(&self.cib, self.settings.me);
         let mut attributes = state
@@ -131,11 +136,15 @@ impl Machine {
             .into_iter()
             .flat_map(|it| it.descendants());
         let maintenance = attributes.find(|pair| pair.get("name") == Some("maintenance"));
+        let states = self.cib.status().into_iter().flat_map(|it| it.children());
+        let unit_timeouts =
+            states.filter_map(|it| it.get(crate::policy::facts::unit_timeouts::ATTRIBUTE));
         let inputs = Some((
             protection,
             maintenance
                 .and_then(|pair| pair.get("value"))
                 .map(str::to_owned),
+            Vec::from_iter(unit_timeouts.map(str::to_owned)),
         ));
         let is_due = takeover
             .planner
@@ -229,7 +238,7 @@ impl Machine {
     /// Whether both the guard and the ownership record have the budgets for the end of quorum.
     pub(super) fn has_full_stop_budgets(&self) -> bool {
         let takeover = &self.takeover;
-        matches!(takeover.rules_inputs, Some((protection, _)) if protection.is_quorum_ending)
+        matches!(takeover.rules_inputs, Some((protection, ..)) if protection.is_quorum_ending)
             && !takeover.is_stale
             && takeover.planner.is_recorded()
     }

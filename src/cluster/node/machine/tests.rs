@@ -32,6 +32,7 @@ struct Node {
 impl Node {
     fn new() -> Self {
         let settings = Settings {
+            has_sysrq: true,
             me: NodeId(1),
             name: "h1".into(),
             runs_resources: true,
@@ -183,7 +184,7 @@ fn guard_gets_expiry_policy_before_leader_and_only_once() {
     let mut node = Node::new().with_lease();
     let freeze = r#"<nvpair id="q" name="no-quorum-policy" value="freeze"/>"#;
     let emitted = node.effects_of(Event::CibChanged(11, cib(freeze)));
-    assert!(position_of(&emitted, "guard") < position_of(&emitted, "presence: Pledge"));
+    assert!(position_of(&emitted, "guard") < position_of(&emitted, "presence: ExpiryPolicy"));
     let tick = Event::Tick {
         active: false,
         busy: false,
@@ -259,7 +260,7 @@ fn shutdown_without_cluster_stops_resources_first() {
     let expected = [
         "AcceptCommands(false)",
         "QuorumLost",
-        "executor: Alone",
+        "executor: QuorumLost",
         "executor: Interrupt([])",
         "coordinator: Alone(Term(0))",
     ];
@@ -336,7 +337,7 @@ fn node_without_quorum_uses_overlay_until_it_rejoins() {
         "AcceptCommands(false)",
         "fencer: LeaseLost",
         "QuorumLost",
-        "executor: Alone",
+        "executor: QuorumLost",
         "executor: Interrupt([])",
         "coordinator: Alone(Term(4))",
     ];

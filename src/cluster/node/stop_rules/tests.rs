@@ -8,6 +8,7 @@ const UNFENCED: NodeProtection = NodeProtection {
     has_device: false,
     short_lease_ms: Some(1_100),
     is_gated: false,
+    reset: HostReset::Sysrq,
 };
 
 const SHORT_GRACE: &[(&str, &str)] = &[("stop-grace", "2s")];
@@ -100,6 +101,7 @@ fn stop_grace_applies_only_to_a_contained_service() {
         has_device: true,
         short_lease_ms: None,
         is_gated: false,
+        reset: HostReset::Sysrq,
     };
     assert_eq!(
         budget(&rules(&[], &resources, "", protection), "web", true),

@@ -144,6 +144,7 @@ fn step(
             budget_ms,
             short_lease_ms,
             is_gated: short_lease_ms == Some(250),
+            backstop: crate::coordinator::ownership::Backstop::Kill,
         },
         after: Vec::new(),
         demote_ms: 20_000,

@@ -91,6 +91,7 @@ impl Case {
                 budget_ms: BUDGET_MS,
                 short_lease_ms: None,
                 is_gated: false,
+                backstop: crate::coordinator::ownership::Backstop::Kill,
             };
             entry = commitment.write_to(entry);
         }

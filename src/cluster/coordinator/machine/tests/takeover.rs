@@ -10,6 +10,7 @@ const STOPS: ExpiryCommitment = ExpiryCommitment {
     budget_ms: 2_200,
     short_lease_ms: None,
     is_gated: false,
+    backstop: crate::coordinator::ownership::Backstop::Kill,
 };
 
 /// An idle cluster in which h2 owns `vip`.
