@@ -132,6 +132,9 @@ impl Helper {
             .open_receiver(self.dir.wake_path())?;
         let (events, mut buffer) = (LinkEvents::open()?, [0; 4096]);
         loop {
+            if !self.dir.0.join("lock").exists() {
+                return self.restore_directory();
+            }
             let began = Mono::now();
             self.run_round().await?;
             let busy_ms = Mono::now().since(began);
@@ -154,6 +157,26 @@ impl Helper {
                 changed = events.changed() => changed?,
             }
         }
+    }
+
+    /// Writes the duties again after something has emptied the directory, and hands them to a new
+    /// helper, which has the new lock.
+    fn restore_directory(&self) -> io::Result<()> {
+        let mut records = self
+            .tasks
+            .iter()
+            .filter_map(|((_, name), tasks)| {
+                Some((name, &tasks.iter().find(|it| it.due.is_some())?.record))
+            })
+            .peekable();
+        if records.peek().is_none() {
+            return Ok(());
+        }
+        fs::create_dir_all(&self.dir.0)?;
+        for (name, record) in records {
+            fs::write(self.dir.0.join(name), serde_json::to_vec(&**record)?)?;
+        }
+        self.dir.ensure_running(&std::env::vars().collect())
     }
 
     fn next_due(&self) -> Option<Mono> {
