@@ -43,6 +43,7 @@ const STARTUP_WINDOW_MS: u64 = 3_000;
 
 /// Runs a daemon to completion and returns its exit status.
 pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result<()>>) -> u8 {
+    crate::process::raise_descriptor_limit();
     super::log::init();
     let started_at = Mono::now();
     if with_parent {

@@ -471,6 +471,16 @@ fn spawn_in_own_group(program: &Path, args: &[&OsStr], silent: bool) -> io::Resu
     reap_in_background(child).map(|()| pid)
 }
 
+/// Raises the limit of open files from the usual 1,024. Children inherit it, so it stays moderate:
+/// some programs close every possible descriptor when they start.
+pub fn raise_descriptor_limit() {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+    let mut files = getrlimit(Resource::Nofile);
+    let wanted = files.maximum.map_or(16_384, |it| it.min(16_384));
+    files.current = files.current.map(|it| it.max(wanted));
+    let _ = setrlimit(Resource::Nofile, files);
+}
+
 /// Replaces this process with a program that reads `input`. Returns only if that fails.
 pub(crate) fn exec_with_input(program: &Path, args: &[&str], input: &[u8]) -> io::Error {
     use std::os::unix::fs::FileExt as _;

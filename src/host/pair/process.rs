@@ -92,9 +92,7 @@ pub fn run(
     if let Some(name) = &first.config.namespace {
         ocf::enter_namespace(name).map_err(|it| io::Error::other(it.reason))?;
     }
-    let mut files = rustix::process::getrlimit(rustix::process::Resource::Nofile);
-    files.current = files.current.max(files.maximum.min(Some(16_384)));
-    let _ = rustix::process::setrlimit(rustix::process::Resource::Nofile, files);
+    crate::process::raise_descriptor_limit();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

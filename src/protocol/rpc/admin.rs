@@ -55,10 +55,13 @@ pub async fn serve(
             // An error means that the listener handle was dropped; stop in that case too.
             let _ = stopped.wait_for(|stop| *stop).await;
         };
+        let mut limit = super::connection_limit::ConnectionLimit::default();
+        let connections = UnixListenerStream::new(listener)
+            .filter_map(move |it| std::future::ready(it.map(|it| limit.admit(it)).transpose()));
         let served = Server::builder()
             .concurrency_limit_per_connection(MAX_CONCURRENT_REQUESTS)
             .add_service(grpc_service)
-            .serve_with_incoming_shutdown(UnixListenerStream::new(listener), end)
+            .serve_with_incoming_shutdown(connections, end)
             .await;
         if let Err(e) = served {
             tracing::error!(error = %e, "the admin socket listener failed: {e}");

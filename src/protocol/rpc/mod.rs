@@ -8,6 +8,7 @@ mod admin;
 pub mod authorise;
 mod calls;
 mod cluster_request;
+mod connection_limit;
 pub mod convert;
 mod health_report;
 mod impersonation;
