@@ -49,6 +49,7 @@ pub mod simulated;
 mod snapshot;
 mod state;
 mod store;
+mod store_check;
 mod store_health;
 mod stored;
 mod tasks;

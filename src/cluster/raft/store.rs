@@ -260,8 +260,8 @@ impl Store {
         &self.inner.health
     }
 
-    /// Checks that the next process would find these files and could write to them. Writes prove
-    /// neither: they still succeed after the files were deleted, replaced or hidden by a mount.
+    /// Checks that the next process would find these files intact and could write to them. Writes prove
+    /// neither: they still succeed after the files were damaged, deleted, replaced or hidden by a mount.
     pub(super) fn check_reopen(&self) -> Result<(), Error> {
         let path = &self.inner.path;
         let file = OpenOptions::new().read(true).write(true).open(path);
@@ -271,7 +271,10 @@ impl Store {
             let detail = "it was replaced, or hidden by a mount, after this daemon opened it";
             return Err(disk_error("reopen", path, &detail));
         }
-        open_tail(path.parent().unwrap_or(path)).map(drop)
+        open_tail(path.parent().unwrap_or(path))?;
+        let db = self.inner.db.lock().expect("no panic while held").clone();
+        db.map_or(Ok(()), |db| super::store_check::verify(&db, path))
+            .map_err(|why| disk_error("reopen", path, &why))
     }
 
     /// Queues a write. `done` is called once it is durable, in submission order.
