@@ -36,6 +36,10 @@ pub fn check_settings(args: &CheckSettingsArgs) -> ExitCode {
         let paths = Paths::from_dir_or_env(args.dir.as_deref());
         let warnings = rpc::check_settings(&paths, args.file.as_deref());
         let warnings = warnings.map_err(|e| (CrmExit::CONFIG, rpc_failure(e).1))?;
+        // Only a starting daemon tolerates an unknown key, which is usually a misspelt one.
+        if !warnings.is_empty() {
+            return Err((CrmExit::CONFIG, warnings.join("\n")));
+        }
         if args.file.is_none() && is_node(&paths) {
             check_node_files(&paths).map_err(|why| {
                 let text = format!(
@@ -46,7 +50,7 @@ pub fn check_settings(args: &CheckSettingsArgs) -> ExitCode {
             })?;
             check_running_level(&paths).map_err(|why| (CrmExit::CONFIG, why))?;
         }
-        Ok(warnings.join("\n"))
+        Ok(String::new())
     })
 }
 
