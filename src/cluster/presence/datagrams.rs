@@ -157,14 +157,19 @@ impl SessionGuard {
 
 /// Receives heartbeats at one address.
 pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Event>) {
-    let socket = match UdpSocket::bind(address).await {
-        Ok(socket) => Rc::new(socket),
-        Err(e) => {
-            return tracing::warn!(
-                error = %e,
-                "failed to bind UDP {address}: {e}; receiving heartbeats over TCP only"
-            );
+    let mut bound = UdpSocket::bind(address).await.inspect_err(|e| {
+        tracing::warn!(
+            error = %e,
+            "failed to bind UDP {address}: {e}; receiving heartbeats over TCP only until that succeeds"
+        );
+    });
+    // Corosync's second link has the same port until a migration stops it.
+    let socket = loop {
+        match bound {
+            Ok(socket) => break Rc::new(socket),
+            Err(_) => tokio::time::sleep(std::time::Duration::from_secs(1)).await,
         }
+        bound = UdpSocket::bind(address).await;
     };
     let mut buffer = [0; MAX_DATAGRAM_BYTES + 32];
     loop {
