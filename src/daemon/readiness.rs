@@ -1,6 +1,7 @@
 //! Runs this node's readiness checks, periodically and on request, and records their faults.
 
 mod agents;
+mod device_tests;
 mod mistakes;
 mod prerequisites;
 mod sandbox;
@@ -13,7 +14,7 @@ use futures_util::future::join_all;
 use systole_admin::analysis::doctor;
 use systole_cluster::degradation::Degradation;
 use systole_cluster::readiness::{self, Fault, FaultKind, ReadinessRequest, ReadinessResponse};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cib::{Cib, status::node_state::NodeState};
@@ -29,6 +30,13 @@ const TICK: Duration = Duration::from_secs(5);
 const QUICK_INTERVAL: Duration = Duration::from_secs(15);
 /// Delay from a start or a change of the resources to the checks that run agents.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
+/// Added to that delay for each earlier node, because a fence device may allow one session.
+const STAGGER: Duration = Duration::from_secs(5);
+/// Up to this many nodes test their fence devices one after another.
+const TURNS: usize = 6;
+/// How long a node waits for its turn. With unreachable devices, the client would give up first.
+const TURN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time for a node's checks, beyond the timeout of its slowest fence device.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(75);
 /// Someone may be waiting to make an urgent change.
 const VALIDATION_TIMEOUT: Duration = Duration::from_secs(8);
@@ -75,15 +83,30 @@ pub(super) async fn run_loop(service: Arc<Service>) {
         let recorded = readiness::faults_of_node(&service.raft.local().cib, service.me);
         let interval = clock::effective_options(&state.cib).span_ms("readiness-interval");
         let scale = interval_scale(&state);
+        let turn = online_members(&state)
+            .position(|it| it.id == service.me)
+            .unwrap_or(0)
+            % TURNS;
+        let settle_time = SETTLE_TIME + STAGGER * u32::try_from(turn).unwrap_or(0);
         let is_full = interval > 0
             && (full_at.elapsed() / scale >= Duration::from_millis(interval)
                 || changed_at
-                    .is_some_and(|at| !recorded.is_empty() || at.elapsed() / scale >= SETTLE_TIME));
+                    .is_some_and(|at| !recorded.is_empty() || at.elapsed() / scale >= settle_time));
         let is_due = is_full || quick_at.elapsed() / scale >= QUICK_INTERVAL;
         if !is_due || (state.members.len() == 1 && recorded.is_empty()) {
             continue;
         }
-        let Ok(mut faults) = check(&service, is_full, &recorded).await else {
+        let scope = match is_full {
+            true => Scope::Periodic(recorded.clone()),
+            false => Scope::Quick(
+                recorded
+                    .iter()
+                    .filter(|it| it.kind.needs_agent())
+                    .cloned()
+                    .collect(),
+            ),
+        };
+        let Ok(mut faults) = check(&service, scope).await else {
             continue;
         };
         // A new fault counts once it is found twice in a row.
@@ -138,8 +161,8 @@ fn inspection(service: &Service, state: &State, scope: Scope) -> Inspection {
     }
 }
 
-/// Returns this node's faults. Unless `is_full`, those that only agents find stay as `recorded`.
-async fn check(service: &Service, is_full: bool, recorded: &[Fault]) -> Result<Vec<Fault>, String> {
+/// Returns this node's faults.
+async fn check(service: &Service, scope: Scope) -> Result<Vec<Fault>, String> {
     let state = service.raft.local();
     let votes = state
         .members
@@ -150,16 +173,6 @@ async fn check(service: &Service, is_full: bool, recorded: &[Fault]) -> Result<V
             && (votes || it.role.votes())
             && (is_online(&state.cib, it) || !it.role.runs_resources())
     });
-    let scope = match is_full {
-        true => Scope::Full,
-        false => Scope::Quick(
-            recorded
-                .iter()
-                .filter(|it| it.kind.needs_agent())
-                .cloned()
-                .collect(),
-        ),
-    };
     let links = join_all(peers.map(|it| readiness::test_peer(&service.raft, it)));
     let (links, faults) = tokio::join!(links, inspection(service, &state, scope).run());
     let mut faults = BTreeSet::from_iter(faults?);
@@ -188,13 +201,25 @@ async fn record(service: &Service, before: &[Fault], faults: &[Fault]) -> Result
     Ok(())
 }
 
-fn time_limit(request: &ReadinessRequest) -> Duration {
+/// Returns the timeout of the slowest fence device, if the request logs in to any.
+fn device_timeout(request: &ReadinessRequest, cib: &Cib) -> Option<Duration> {
+    let timeout_ms = match request {
+        ReadinessRequest::Validate {
+            contacts_devices: false,
+            ..
+        } => None,
+        _ => device_tests::operation_timeout_ms(cib, None),
+    };
+    timeout_ms.map(Duration::from_millis)
+}
+
+fn time_limit(request: &ReadinessRequest, cib: &Cib) -> Duration {
     match request {
         ReadinessRequest::Validate {
             contacts_devices: false,
             ..
         } => VALIDATION_TIMEOUT,
-        _ => REFRESH_TIMEOUT,
+        _ => REFRESH_TIMEOUT + device_timeout(request, cib).unwrap_or_default(),
     }
 }
 
@@ -203,7 +228,7 @@ pub(super) async fn handle_request(
     service: &Service,
     request: ReadinessRequest,
 ) -> Result<Vec<Fault>, String> {
-    let limit = time_limit(&request);
+    let limit = time_limit(&request, &service.raft.local().cib);
     let handled = async {
         let ReadinessRequest::Validate {
             configuration,
@@ -217,7 +242,7 @@ pub(super) async fn handle_request(
             let _checking = CHECKING.lock().await;
             let state = service.raft.barrier().await.map_err(|e| e.to_string())?;
             let recorded = readiness::faults_of_node(&state.cib, service.me);
-            let faults = check(service, true, &recorded).await?;
+            let faults = check(service, Scope::Full).await?;
             if faults != recorded {
                 record(service, &recorded, &faults).await?;
             }
@@ -252,10 +277,19 @@ pub(super) async fn broadcast(service: &Service, request: &ReadinessRequest) -> 
         } else {
             service
                 .peers
-                .call_named(member.id, request.clone(), time_limit(request))
+                .call_named(member.id, request.clone(), time_limit(request, cib))
                 .await
         };
         (member.name.to_string(), result)
     });
-    join_all(responses).await
+    let responses: Vec<_> = responses.collect();
+    let turns = &Semaphore::new(match device_timeout(request, cib) {
+        Some(_) => responses.len().div_ceil(TURNS),
+        None => responses.len(),
+    });
+    let in_turn = responses.into_iter().map(|response| async move {
+        let _turn = timeout(TURN_TIMEOUT, turns.acquire()).await;
+        response.await
+    });
+    join_all(in_turn).await
 }

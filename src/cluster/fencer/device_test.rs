@@ -6,7 +6,7 @@ use super::agent::{self, FenceAgentEnv};
 use super::device::{HostCheck, find_mistake, parse_host_list};
 use super::types::{AgentRun, Device, FenceAgentFeatures};
 
-/// Timeout of an action for which the device has none.
+/// The shortest timeout of an action for which the device has none.
 const TIMEOUT_MS: u64 = 30_000;
 /// The exit status of `status` for a node that is off.
 const STATUS_OFF: i32 = 2;
@@ -27,6 +27,8 @@ pub struct DeviceTester<'a, S> {
     agent_env: &'a FenceAgentEnv,
     nodes: Vec<String>,
     stop: S,
+    /// The timeout of an action for which the device has no parameter, in milliseconds.
+    pub timeout_ms: u64,
     features: BTreeMap<String, Result<FenceAgentFeatures, String>>,
     results: Vec<(AgentRun, agent::Result)>,
 }
@@ -38,6 +40,7 @@ impl<'a, S: AsyncFn()> DeviceTester<'a, S> {
             agent_env,
             nodes,
             stop,
+            timeout_ms: TIMEOUT_MS,
             features: BTreeMap::new(),
             results: Vec::new(),
         }
@@ -106,7 +109,7 @@ impl<'a, S: AsyncFn()> DeviceTester<'a, S> {
         action: &str,
         target: Option<&str>,
     ) -> agent::Result {
-        let timeout_ms = device.timeout_ms(action, TIMEOUT_MS);
+        let timeout_ms = device.timeout_ms(action, self.timeout_ms.max(TIMEOUT_MS));
         let (action, input) = device.agent_input(action, target, Some(features));
         let mut earlier = self.results.iter();
         if let Some((_, result)) =

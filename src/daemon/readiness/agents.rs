@@ -12,6 +12,7 @@ use systole_core::language::secret::mask_values;
 use systole_host::health_check::HealthCheck;
 use tokio::sync::{Mutex, oneshot};
 
+use super::device_tests;
 use super::prerequisites;
 use super::sandbox::{self, Sandbox};
 use crate::cib::Cib;
@@ -36,6 +37,8 @@ static THREADS: [Mutex<Baseline>; 2] = [const { Mutex::const_new(Baseline::new()
 pub(super) enum Scope {
     /// What needs no agent. These faults of the last full check remain, as far as they still apply.
     Quick(Vec<Fault>),
+    /// Everything but the fence devices that were tested recently. These are the recorded faults.
+    Periodic(Vec<Fault>),
     /// Everything.
     Full,
     /// What this configuration adds or changes.
@@ -152,8 +155,11 @@ impl Inspection {
         }
         baseline.retain(|id, _| self.active.contains(id));
         let mut faults = prerequisites::check(&self.agent_env, &resources, &self.members).await;
-        faults.retain(|it| {
-            it.kind != FaultKind::StrayUnit || (!is_change && self.is_stopped_here(&it.subject))
+        faults.retain(|it| match it.kind {
+            FaultKind::StrayUnit => !is_change && self.is_stopped_here(&it.subject),
+            // A unit is gated once its resource is committed.
+            FaultKind::EnabledUnit => !is_change,
+            _ => true,
         });
         faults.extend(mistakes);
         resources.retain(|it| {
@@ -181,7 +187,7 @@ impl Inspection {
             return faults;
         }
         let stop = async || await_cancellation(is_cancelled).await;
-        let sandbox = Sandbox::new(&self.agent_env, cib);
+        let sandbox = Sandbox::new(&self.agent_env, cib.clone());
         let (mut offers, mut results) = (BTreeMap::new(), BTreeMap::new());
         for it in resources.iter().take_while(|_| !is_cancelled()) {
             let agent = it.agent.to_string();
@@ -203,12 +209,13 @@ impl Inspection {
         faults
             .iter_mut()
             .for_each(|it| it.discount(known.iter().map(|it| &it.1)));
-        faults.extend(self.test_devices(&devices, is_cancelled).await);
+        faults.extend(self.test_devices(&cib, &devices, is_cancelled).await);
         faults
     }
 
     async fn test_devices(
         &self,
+        cib: &Cib,
         devices: &[(Device, NodeName)],
         is_cancelled: &dyn Fn() -> bool,
     ) -> Vec<Fault> {
@@ -221,12 +228,32 @@ impl Inspection {
             .extra_env
             .extend(only_validates.then(sandbox::variable));
         let nodes = self.members.iter().map(|it| it.name.to_string()).collect();
+        let interval_ms = clock::effective_options(cib).span_ms("readiness-interval");
+        let interval = std::time::Duration::from_millis(interval_ms);
         let mut tester = DeviceTester::new(&fence_env, nodes, &stop);
         for (device, target) in devices.iter().take_while(|_| !is_cancelled()) {
+            let recorded = match &self.scope {
+                Scope::Periodic(recorded) => Some(recorded.iter().find(|it| {
+                    it.subject == device.id.as_str()
+                        && it.target.as_deref() == Some(target.as_str())
+                })),
+                _ => None,
+            };
+            if let Some(fault) =
+                recorded.filter(|it| device_tests::is_current(device, target, *it, interval))
+            {
+                faults.extend(fault.cloned());
+                continue;
+            }
+            let timeout_ms = device_tests::operation_timeout_ms(cib, Some(device.id.as_str()));
+            tester.timeout_ms = timeout_ms.unwrap_or_default();
             let result = match only_validates {
                 true => tester.validate(device, target.as_str()).await,
                 false => tester.test(device, target.as_str()).await,
             };
+            if !is_cancelled() && !matches!(self.scope, Scope::Change { .. }) {
+                device_tests::note(device, target, result == DeviceTest::Passed);
+            }
             let (kind, cause) = match result {
                 DeviceTest::Passed => continue,
                 DeviceTest::Failed(it) if only_validates && sandbox::is_inconclusive(&it) => {
@@ -345,7 +372,12 @@ impl Inspection {
 
     /// Masks the values that the cluster's own patterns make secret.
     fn mask(&self, text: &str, params: impl IntoIterator<Item = (String, String)>) -> String {
-        let masker = masker_for(self.cib.root());
+        // A draft may name agents with private parameters that the CIB does not have yet.
+        let mut root = self.cib.root().clone();
+        if let Scope::Change { configuration, .. } = &self.scope {
+            *root.child_or_new("configuration") = configuration.clone();
+        }
+        let masker = masker_for(&root);
         let secrets = params
             .into_iter()
             .filter(|(name, value)| masker.hides(name, value));

@@ -37,6 +37,9 @@ pub async fn run(agent_env: &FenceAgentEnv, run: &AgentRun) -> Result {
     run_until(agent_env, run, std::future::pending()).await
 }
 
+/// A hypervisor's agent lists every machine, with about 50 bytes each.
+const OUTPUT_LIMIT: usize = 16 << 20;
+
 /// Runs an agent, and kills it when `stop` completes.
 pub async fn run_until(
     agent_env: &FenceAgentEnv,
@@ -76,7 +79,14 @@ pub async fn run_until(
         ms = process_output.run_ms,
         "fence agent finished"
     );
-    let result = exit_result(&process_output, &program, run.timeout_ms);
+    let result = match exit_result(&process_output, &program, run.timeout_ms) {
+        Ok(0) if run.action == "list" && process_output.stdout.truncated() => {
+            Err(Failure::CannotRun(format!(
+                "its list of machines is longer than {OUTPUT_LIMIT} bytes"
+            )))
+        }
+        result => result,
+    };
     // A list is read from standard output only. Failures and parameter validation may report on
     // either stream.
     let output = if result == Ok(0) && run.action != VALIDATE_ACTION {
@@ -121,6 +131,7 @@ fn build_process_spec(
     for (name, value) in &agent_env.extra_env {
         spec = spec.env(name, value);
     }
+    spec.output_limit = OUTPUT_LIMIT;
     spec.stdin = Some(lines.into_bytes());
     spec.timeout(Duration::from_millis(timeout_ms))
 }
