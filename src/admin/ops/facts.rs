@@ -13,9 +13,14 @@ use crate::{
     terms::{CrmExit, OcfExit, Role},
 };
 
-/// Returns the current cluster state as the policy engine sees it.
+/// Returns the current cluster state. Unlike the policy engine, it takes a resource that awaits its
+/// probe to be running where it ran.
 pub fn facts_of(cib: &Cib) -> Facts {
-    facts::read(cib.root(), &clock::input_at(clock::wall_s()))
+    let assumed = super::unprobed::with_assumed_probes(cib);
+    facts::read(
+        assumed.as_ref().unwrap_or(cib.root()),
+        &clock::input_at(clock::wall_s()),
+    )
 }
 
 /// The first node on which a resource (or anything inside it) is active.
