@@ -97,7 +97,7 @@ pub struct SecretArgs {
     pub what: String,
     /// The parameter
     pub param: String,
-    /// The value, for set
+    /// The value, for set; - reads it from standard input
     pub value: Option<String>,
 }
 

@@ -22,6 +22,16 @@ use crate::{
     xml::digest,
 };
 
+/// Returns the argument or, for `-`, the first line of standard input, which no process list shows.
+fn read_value(argument: &str) -> Result<String, Failure> {
+    if argument != "-" {
+        return Ok(argument.to_owned());
+    }
+    let line = std::io::stdin().lines().next().transpose()?;
+    line.filter(|it| !it.is_empty())
+        .ok_or_else(|| Failure::usage("standard input has no value for the secret"))
+}
+
 /// Runs a `crm resource secret` subcommand.
 pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Failure> {
     let dir = agents::agent_search_paths().secrets;
@@ -41,7 +51,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
     let file = SecretFile::new(&dir, id, param);
     match (secret.what.as_str(), &secret.value) {
         ("set", Some(value)) => {
-            distribute_secret(shell, &file, value)?;
+            distribute_secret(shell, &file, &read_value(value)?)?;
             set_secret_reference(shell, id, param)?;
             let is_update = current.as_deref() == Some(REFERENCE) && shell.access.live();
             if let Some(node) = running_on(&facts_of(&shell.cib()?), id).filter(|_| is_update) {
