@@ -340,6 +340,10 @@ impl Router {
                 self.shared.leave.send_replace(true);
             }
             RouterRequest::Remote(reports) => self.on_remote(reports),
+            RouterRequest::IsolatedWrites(writes, done) => {
+                self.step(Event::IsolatedWrites(writes)).await;
+                let _ = done.send(());
+            }
             RouterRequest::ShuttingDown => self.node.begin_shutdown(),
             RouterRequest::ShutDownLocally => self.step(Event::ShutDownLocally).await,
             RouterRequest::Reload(allow) => {

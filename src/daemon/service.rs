@@ -3,9 +3,11 @@
 
 mod admission;
 mod agent_output;
+mod automatic_settings;
 mod calls;
 pub(super) mod cleanup;
 pub(super) mod fencing;
+pub(super) mod isolated_writes;
 pub(super) mod live_status;
 mod members;
 pub(super) mod metrics;
@@ -61,6 +63,7 @@ pub(super) struct Service {
     pub(super) guard_client: Arc<std::sync::Mutex<super::guard::GuardClient>>,
     pub(super) addresses: Arc<super::addresses::ListenAddresses>,
     pub(super) certificates: Arc<super::certificates::CertificateManager>,
+    pub(super) isolated_writes: isolated_writes::IsolatedWrites,
     pub(super) report_parts: report_part::ReportParts,
     pub(super) web_auth: web_auth::WebAuthState,
     /// Shared disks by which this node is fenced.
@@ -252,10 +255,19 @@ impl Service {
         grant: AccessGrant,
         request: AdminRequest,
     ) -> Result<AdminResponse, Failure> {
+        // A node that holds a lease is undecided only while two-node mode comes on.
+        if self.is_undecided() && self.presence.snapshot().held {
+            let _ = self.await_two_node_mode().await;
+        }
         if self.lacks_leader() {
             match &request {
                 // The cluster is unreachable, so serve queries from the local view.
                 AdminRequest::Query { command, .. } => return self.query(&caller, command),
+                AdminRequest::Write { command, .. }
+                    if grant == AccessGrant::All && self.write_without_quorum(command).await? =>
+                {
+                    return Ok(AdminResponse::Done);
+                }
                 AdminRequest::Write { .. }
                 | AdminRequest::Try { .. }
                 | AdminRequest::EndTrial { .. }
@@ -317,6 +329,10 @@ impl Service {
                 () = self.await_leader_loss() => return self.query(&caller, command),
             },
             AdminRequest::TwoNode { on: true } => self.enable_two_node_mode(common).await?,
+            AdminRequest::TwoNode { on: false } => {
+                self.disable_automatic_two_node_mode().await?;
+                common.await
+            }
             _ => common.await,
         };
         match common {

@@ -26,6 +26,8 @@ pub(super) enum RouterRequest {
     MayExit,
     /// Reports from a remote node.
     Remote(remote::RemoteReports),
+    /// The writes that apply to the local CIB without quorum. The sender is notified when they do.
+    IsolatedWrites(Vec<crate::cib::Command>, tokio::sync::oneshot::Sender<()>),
     /// This node has begun to shut down.
     ShuttingDown,
     /// The cluster has not responded to the shutdown request, so this node stops its resources

@@ -31,12 +31,12 @@ use crate::cib::Cib;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::clock::{Mono, effective_options, wall_s};
 use crate::coordinator::{ownership, state_of};
+use crate::executor;
 use crate::guard::GuardClient;
 use crate::policy::facts;
 use crate::raft::Raft;
 use crate::terms::{NodeId, NodeName, RscId, Verb};
 use crate::xml::Element;
-use crate::executor;
 
 /// Timeout for recording the shutdown request in the CIB.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);

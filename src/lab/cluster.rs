@@ -277,6 +277,11 @@ impl<'a> Cluster<'a> {
 
     /// Merges a configuration in crm shell syntax into the current one.
     pub fn load(&self, text: &str) -> Result<(), ClusterError> {
+        // The caller decides whether two hosts use two-node mode.
+        let text = match self.lab.names().len() {
+            2 => format!("{text}\nproperty auto-two-node=false\n"),
+            _ => text.to_owned(),
+        };
         let path = self.lab.dir().join("example.crm");
         fs::write(&path, text).map_err(|cause| ClusterError::File {
             path: path.clone(),

@@ -670,7 +670,7 @@ fn is_offered_to_two_voters() {
     pair.fails("host1", "systole pair FILE", UNSAFE, "one-node cluster");
     let output = pair.run("host1", "crm import --apply --quiet FILE");
     assert!(
-        output.code == 0 && output.err.contains("`systole pair`"),
+        output.code == UNSAFE && output.err.contains("`systole pair`"),
         "{output:?}"
     );
 }

@@ -25,6 +25,18 @@ pub fn isolated_cib(cib: &Cib, me: NodeId) -> Cib {
     Cib::new(root)
 }
 
+/// Returns the local CIB of a node that starts without quorum. Its history is that of an earlier
+/// incarnation, so it probes everything.
+pub fn cold_start_cib(cib: &Cib, me: NodeId) -> Cib {
+    let mut root = isolated_cib(cib, me).into_root();
+    let me = me.to_string();
+    let states = root.child_or_new("status").children_mut();
+    for state in states.filter(|it| it.is("node_state") && it.id() == Some(&me)) {
+        state.retain_children(|part| !part.is("lrm") && !part.is("transient_attributes"));
+    }
+    Cib::new(root)
+}
+
 /// Returns the policy engine's input on an isolated node. If the node must stop its resources, all
 /// other nodes appear as cleanly shut down. Otherwise a local stop could be ordered after a stop on
 /// an unreachable node, and would never run.

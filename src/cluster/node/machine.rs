@@ -52,6 +52,8 @@ pub struct Machine {
     options: EffectiveOptions,
     /// Whether `cib` is the overlay.
     uses_overlay: bool,
+    /// The agents' uncommitted writes, which are part of every overlay.
+    isolated_writes: Vec<Command>,
     /// The log index up to which `cib` includes replicated changes.
     index: u64,
     /// Number of authority changes that the coordinator has not acknowledged. The coordinator's
@@ -91,6 +93,7 @@ impl Machine {
             cib,
             options: EffectiveOptions::default(),
             uses_overlay: false,
+            isolated_writes: Vec::new(),
             index,
             unacknowledged_authorities: 0,
             voters: Vec::new(),
@@ -211,6 +214,12 @@ impl Machine {
                 effects.push(Effect::Attributes(attributes::Event::Written(id, result)));
             }
             Event::Attributes(id, command) => effects.push(Effect::WriteAttributes(id, command)),
+            Event::IsolatedWrites(writes) => {
+                self.isolated_writes = writes;
+                if self.uses_overlay {
+                    self.on_overlay_changed(now, self.with_isolated_writes(), effects);
+                }
+            }
             Event::WatchdogStatus(timeout_ms, disks) => {
                 self.lease.watchdog_ms = timeout_ms;
                 self.lease.disks = disks;
@@ -359,10 +368,41 @@ impl Machine {
             && devices::can_be_fenced_by_peer(&self.cib, me, others, &now.policy_input());
     }
 
+    /// Whether this daemon, which has never had a lease, may start resources as
+    /// `no-quorum-policy=ignore` asks. Only with two voters is it certain that no majority has changed
+    /// that option, or fenced this node and relies on that.
+    fn may_start_alone(&self, now: &Now) -> bool {
+        let inputs = &self.authority_inputs;
+        let is_one_of_two =
+            |voters: &BTreeSet<NodeId>| voters.len() == 2 && voters.contains(&self.settings.me);
+        inputs.held.is_none()
+            && !inputs.leaving_without_cluster
+            && now.two_node.is_none()
+            && matches!(self.voters.as_slice(), [voters] if is_one_of_two(voters))
+            && self.options.ignores_quorum()
+    }
+
+    fn awaits_peer(&self, now: &Now) -> bool {
+        let waited_ms = now.mono.since(self.authority_inputs.started);
+        !self.uses_overlay && waited_ms < self.options.span_ms("dc-deadtime")
+    }
+
+    fn with_isolated_writes(&self) -> Cib {
+        let writes = self.isolated_writes.iter();
+        writes.fold(self.cib.clone(), |cib, it| cib::apply(&cib, it).cib)
+    }
+
     /// Recomputes the authority. This is the only place where it changes.
     fn update_authority(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.authority_inputs.undecided = self.keeps_running_in_two_node(now);
-        let authority = self.authority_inputs.authority(now.mono);
+        let may_start_alone = self.may_start_alone(now);
+        let authority = match self.authority_inputs.authority(now.mono) {
+            // After a power failure, the peer may only be slower to boot.
+            CommandAuthority::Alone(_) if may_start_alone && self.awaits_peer(now) => {
+                CommandAuthority::None
+            }
+            authority => authority,
+        };
         if authority == self.authority {
             return;
         }
@@ -377,7 +417,11 @@ impl Machine {
             let has_joined = convert::has_joined(&now.cib, me, self.authority_inputs.incarnation);
             let may_keep = now.presence.may_keep && has_joined;
             self.options.update(&now.cib, &now.policy_input());
-            self.cib = convert::no_quorum_overlay(&now.cib, &self.options, me, may_keep);
+            self.cib = match may_start_alone {
+                true => coordinator::cold_start_cib(&now.cib, me),
+                false => convert::no_quorum_overlay(&now.cib, &self.options, me, may_keep),
+            };
+            self.cib = self.with_isolated_writes();
             if self.authority_inputs.leaving_without_cluster {
                 self.cib = coordinator::with_all_resources_stopped(&self.cib);
             }

@@ -31,7 +31,8 @@ pub enum ClusterLink {
     Up,
     /// None works. With a direct cable, the fault may be the peer's.
     Down,
-    /// None works, and one has a further address, which its clients cannot reach either.
+    /// Clients cannot reach this node either: an interface without a carrier has a further address, or
+    /// the default gateway does not respond.
     DownForClients,
 }
 

@@ -29,6 +29,8 @@ pub struct Settings {
     pub runs_resources: bool,
     /// Lease lengths and the timeouts derived from them.
     pub timing: presence::Timing,
+    /// Whether the guard may reset the host through sysrq.
+    pub has_sysrq: bool,
 }
 
 /// A snapshot of the other components at the start of a step. A component's effects may be older
@@ -127,6 +129,8 @@ pub enum Event {
     PeerRestarts(NodeId, u64),
     /// A write requested by the attribute manager.
     Attributes(attributes::WriteId, Command),
+    /// All attribute writes that agents have made without quorum, and that are not committed yet.
+    IsolatedWrites(Vec<crate::cib::Command>),
     /// This node's watchdog timeout (0 if it has none), and the shared disks on which it watches
     /// its SBD slot.
     WatchdogStatus(u64, Disks),

@@ -1,10 +1,11 @@
 //! Finds out whether this node's own network is down, which decides a two-node fence race.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use nix::ifaddrs::InterfaceAddress;
 use nix::net::if_::InterfaceFlags;
+use systole_host::net::{garp::PacketSocket, link::RouteNetlink};
 
 use crate::node::two_node::ClusterLink;
 
@@ -47,8 +48,45 @@ pub(super) async fn read(own: &[SocketAddr]) -> ClusterLink {
         tracing::warn!(
             "this node's cluster network is down: it has no carrier or no address; check the cable and `ip address`"
         );
+    } else if let Some(gateway) = silent_gateway().await {
+        tracing::warn!(
+            "the default gateway {gateway} does not respond, so the peer may fence first"
+        );
+        return ClusterLink::DownForClients;
     }
     link
+}
+
+/// Returns the IPv4 default gateway if it does not answer ARP, which no firewall filters.
+async fn silent_gateway() -> Option<Ipv4Addr> {
+    let routes = tokio::fs::read_to_string("/proc/net/route").await.ok()?;
+    let (interface, gateway) = default_gateway(&routes)?;
+    let netlink = RouteNetlink::connect().ok()?;
+    let network = tokio::time::timeout(TIMEOUT, netlink.snapshot(None))
+        .await
+        .ok()?
+        .ok()?;
+    let link = network
+        .links
+        .into_iter()
+        .find(|it| it.name == interface && it.is_ethernet())?;
+    let ask = move || PacketSocket::open(&link).and_then(|mut it| it.who_has(gateway));
+    let answer = tokio::task::spawn_blocking(ask).await.ok()?.ok()?;
+    answer.is_none().then_some(gateway)
+}
+
+/// Returns the interface and gateway of the first default route in the text of `/proc/net/route`.
+fn default_gateway(routes: &str) -> Option<(&str, Ipv4Addr)> {
+    routes.lines().find_map(|line| {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let [interface, "00000000", gateway, _, _, _, _, "00000000", ..] = fields[..] else {
+            return None;
+        };
+        let gateway = u32::from_str_radix(gateway, 16)
+            .ok()
+            .filter(|it| *it != 0)?;
+        Some((interface, Ipv4Addr::from(gateway.to_ne_bytes())))
+    })
 }
 
 fn classify(own: &[IpAddr], all: &[Address]) -> ClusterLink {

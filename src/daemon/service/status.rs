@@ -16,8 +16,8 @@ impl Service {
         let state = self.raft.local();
         let votes: Vec<_> = state.members.values().filter(|m| m.role.votes()).collect();
         let hint = "with two voters and no witness, the loss of either stops the cluster: add a third \
-             machine that only votes (`systole token --role witness`), or configure fencing and \
-             run `crm cluster two-node on`";
+             machine that only votes (`systole token --role witness`), or give each node a fence \
+             device, which turns on two-node mode";
         match self.raft.two_node() {
             Some(now) => {
                 let text = now.text(self.member_name(now.peer).as_str());

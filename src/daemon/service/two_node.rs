@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use systole_admin::analysis::two_nodes;
+
 use super::Service;
 use crate::cib::{self, Command, Op, Patch, Target};
 use crate::clock;
@@ -74,7 +76,17 @@ impl Service {
         activated.map(|()| response)
     }
 
-    async fn write_options(&self, command: Command) -> Result<(), Failure> {
+    /// Keeps the leader from turning the mode on again.
+    pub(super) async fn disable_automatic_two_node_mode(&self) -> Result<(), Failure> {
+        let (set, name) = (cib::config::nvset::BOOTSTRAP, two_nodes::AUTOMATIC_OPTION);
+        let pair = Element::new("nvpair").with("id", format!("{set}-{name}"));
+        let pair = pair.with("name", name).with("value", "false");
+        let set = Element::new("cluster_property_set").with("id", set);
+        let command = Command::modify("crm_config", set.with_child(pair)).or_create();
+        self.write_options(command).await
+    }
+
+    pub(super) async fn write_options(&self, command: Command) -> Result<(), Failure> {
         let origin = cib::Origin {
             node: self.name.to_string(),
             client: "systole".into(),
@@ -86,7 +98,7 @@ impl Service {
 
     /// Returns when the mode is active. Both nodes pause Raft from the moment at which the mode is
     /// enabled until they have contacted each other.
-    async fn await_two_node_mode(&self) -> Result<(), Failure> {
+    pub(super) async fn await_two_node_mode(&self) -> Result<(), Failure> {
         let state = self.raft.local();
         if state.members.values().filter(|it| it.role.votes()).count() != 2 {
             return Ok(());

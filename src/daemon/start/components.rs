@@ -168,6 +168,7 @@ impl Components {
             guard_client: Arc::clone(&self.guard_client),
             addresses: Arc::clone(&self.addresses),
             certificates: Arc::clone(&self.certificates),
+            isolated_writes: crate::service::isolated_writes::IsolatedWrites::load(&paths.data),
             report_parts: ReportParts::new(paths.clone()),
             web_auth: WebAuthState::new(paths.clone(), secrets_dir),
             disks: crate::sbd::Health::new(config.sbd.clone().unwrap_or_default().devices),
@@ -176,6 +177,10 @@ impl Components {
         let group = config.admin_group.clone();
         let for_remotes = remote::serve_tools(Arc::clone(&service), group, forwarded_inbox);
         supervisor.spawn("the service for remote nodes", for_remotes);
+        let automatic_settings = Arc::clone(&service).run_automatic_settings();
+        supervisor.spawn("the automatic settings", automatic_settings);
+        let isolated_writes = Arc::clone(&service).commit_isolated_writes();
+        supervisor.spawn("the writes made without quorum", isolated_writes);
         service
     }
 
@@ -196,6 +201,7 @@ impl Components {
         let guard = GuardLink::connect(paths, config, node.program.clone(), guard_client).await;
         let (state, runs_resources) = (raft.local(), node.role().runs_resources());
         let settings = node::Settings {
+            has_sysrq: crate::guard::may_reset_host(paths),
             me: config.node,
             name: config.name.clone(),
             runs_resources,

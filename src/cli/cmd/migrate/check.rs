@@ -260,8 +260,11 @@ fn unsupported(cib: &Cib, journal: &Journal) -> Vec<String> {
             }),
     );
     let can_fence = facts_of(cib).options.fencing_enabled && resources().any(is_device);
-    if journal.cluster.is_two_node && !can_fence {
-        problems.push("two nodes without fencing cannot use two-node mode; add fence devices or a quorum device".to_owned());
+    if journal.cluster.is_two_node
+        && !can_fence
+        && !crate::clock::effective_options(cib).ignores_quorum()
+    {
+        problems.push("two nodes without fencing cannot use two-node mode; add fence devices or a quorum device, or set no-quorum-policy=ignore".to_owned());
     }
     problems
 }

@@ -313,9 +313,11 @@ fn transfer(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
         "{wait}\n{status}{wait}",
         wait = target.wait_script()
     ))?;
-    retry(|| idle_cib(hosts, target))?;
+    let cib = retry(|| idle_cib(hosts, target))?;
     set_loss_timeout(hosts, journal)?;
-    if target == Stack::Systole && journal.cluster.is_two_node {
+    // Without fencing, the pair relies on no-quorum-policy=ignore.
+    let is_fenced = crate::clock::effective_options(&cib).fencing_enabled();
+    if target == Stack::Systole && journal.cluster.is_two_node && is_fenced {
         retry(|| hosts.here("systole crm cluster two-node on"))?;
     }
     Ok(())

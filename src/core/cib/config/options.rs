@@ -551,9 +551,17 @@ pub const OPTIONS: &[ClusterOption] = &[
         Kind::Count,
         "",
         Systole,
-        "Upper limit for the cluster level. Keeping the level low allows upgraded nodes to be \
-         downgraded to the previous release; see `crm cluster status`",
+        "Upper limit for the cluster level. It lets nodes return to this release after an upgrade to \
+         a later one; see `crm cluster status`",
     )),
+    option(
+        "auto-two-node",
+        Boolean,
+        "true",
+        Systole,
+        "Whether two voters that can fence each other enter two-node mode by themselves. \
+         `crm cluster two-node off` sets it to false",
+    ),
     option(
         "pair-mode",
         Boolean,

@@ -115,6 +115,11 @@ impl EffectiveOptions {
         policy.eq_ignore_ascii_case("ignore") || policy.eq_ignore_ascii_case("freeze")
     }
 
+    /// Whether a node without quorum also starts and promotes resources.
+    pub fn ignores_quorum(&self) -> bool {
+        (self.value("no-quorum-policy")).is_some_and(|it| it.eq_ignore_ascii_case("ignore"))
+    }
+
     /// Whether resources keep running when quorum is lost.
     pub fn runs_without_quorum(&self) -> bool {
         self.tolerates_quorum_loss() || self.boolean("maintenance-mode")
