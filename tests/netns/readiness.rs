@@ -62,7 +62,7 @@ fn mistakes_are_named(stage: &Stage<'_>) {
     for (address, cause) in [
         ("10.77.0.300", "cannot start"),
         (&own, "address of node host2"),
-        ("10.77.0.100", "also manages"),
+        ("10.77.0.100", "both have the address"),
         ("10.77.0.101 op stop timeout=20ms", "only 20 ms"),
         (
             &format!("10.77.0.101 op monitor interval=9s health-check=tcp://{own}:1"),

@@ -62,8 +62,10 @@ impl Cluster {
         let made = Command::new(SYSTOLE).arg("links").arg(&links).output();
         assert!(made.unwrap().status.success());
         fs::write(cluster.0.path().join("configuration"), configuration).unwrap();
+        // Some cases show how the policy engine reads invalid values.
         let said = cluster.run(
-            "cibadmin --empty | sed 's/<cib /<cib have-quorum=\"1\" /' > cib.xml; crm configure load update configuration 2>&1",
+            "cibadmin --empty | sed 's/<cib /<cib have-quorum=\"1\" /' > cib.xml; \
+             crm -F configure load update configuration 2>&1 | grep -v \" can't be \"",
         );
         match said.is_empty() {
             true => Ok(cluster),

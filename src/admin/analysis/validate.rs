@@ -1,6 +1,7 @@
 //! Validation before a write: unknown agents, missing or unknown agent parameters, unknown nodes
 //! and invalid option values.
 
+pub mod settings;
 mod spelling;
 mod unique;
 
@@ -22,7 +23,7 @@ use crate::{
         glue_plugins,
     },
     policy::{causes::Warning, constraints},
-    terms::{AgentName, CrmExit, Score, span, text},
+    terms::{AgentName, CrmExit, Score, span},
     xml::Element,
 };
 
@@ -30,6 +31,12 @@ pub(crate) use spelling::find_misspellings;
 
 /// Validates the elements that differ between two CIBs.
 pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> {
+    validate_load(old, new, false)
+}
+
+/// Like [`validate_changes`]. The invalid settings of an import or rollback are only warnings, because
+/// services have run with them. The daemon decides whether it accepts them.
+pub fn validate_load(old: &Element, new: &Element, is_import: bool) -> Vec<ValidationFinding> {
     // Index by id, because thousands of elements are looked up.
     let mut old_by_id: BTreeMap<&str, &Element> = BTreeMap::new();
     for element in old.descendants() {
@@ -43,6 +50,14 @@ pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> 
     };
     let mut findings = schema_violations(new, Some(old), true);
     findings.extend(duplicate_node_ids(new, Some(old)));
+    if let Some((old, new)) = old.child("configuration").zip(new.child("configuration")) {
+        let invalid = settings::new_invalid_settings(old, new).into_iter();
+        let invalid = invalid.filter(|it| !(is_import && it.is_in_schema));
+        findings.extend(invalid.map(|it| match is_import {
+            true => ValidationFinding::warning(it.to_string()),
+            false => ValidationFinding::error(it.problem, it.remedy),
+        }));
+    }
     findings.extend(unparsable_values(new, Some(old), true));
     findings.extend(collect_findings(
         new,
@@ -60,6 +75,9 @@ pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> 
 pub fn validate_all(root: &Element, lines: bool) -> Vec<ValidationFinding> {
     let mut findings = schema_violations(root, None, lines);
     findings.extend(duplicate_node_ids(root, None));
+    let invalid = root.child("configuration").map(settings::invalid_settings);
+    let invalid = invalid.into_iter().flatten().filter(|it| !it.is_in_schema);
+    findings.extend(invalid.map(|it| ValidationFinding::error(it.problem, it.remedy)));
     findings.extend(unparsable_values(root, None, lines));
     findings.extend(collect_findings(
         root,
@@ -209,7 +227,7 @@ fn new_violations(
     found
 }
 
-/// Reports cluster options that are unknown or have an invalid value.
+/// Reports cluster options that are unknown or have no effect.
 fn check_options(
     configuration: &Element,
     changed: &dyn Fn(&Element) -> bool,
@@ -233,10 +251,6 @@ fn check_options(
             continue;
         }
         match config::options::find(name) {
-            Some(option) if !option.kind.accepts(value) => found.push(ValidationFinding::error(
-                format!("the cluster option {name} can't be {value:?}"),
-                format!("expected {}", option.kind.describe()),
-            )),
             Some(option) => {
                 if let Some(note) = option.no_effect_reason() {
                     found.push(ValidationFinding::warning(format!(
@@ -564,14 +578,6 @@ fn check_operations(element: &Element, found: &mut Vec<ValidationFinding>) {
         .flat_map(Element::children)
     {
         let name = op.get("name").unwrap_or_default();
-        if let Some(enabled) = op.get("enabled")
-            && text::boolean(enabled).is_none()
-        {
-            found.push(ValidationFinding::error(
-                format!("{id}: enabled={enabled:?} in operation {name} is neither true nor false"),
-                "write true or false".to_owned(),
-            ));
-        }
         let configured = op.children_named("instance_attributes");
         for parameter in configured
             .flat_map(Element::children)

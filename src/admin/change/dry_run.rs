@@ -188,7 +188,7 @@ fn validate_session(session: &ConfigSession, notes: &mut Vec<String>) -> Result<
     let new = session.changed();
     // `ms` creates a promotable clone in the current schema.
     let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
-    let findings = validate::validate_changes(session.base.root(), &new);
+    let findings = validate::validate_load(session.base.root(), &new, session.has_import);
     let (errors, warnings): (Vec<ValidationFinding>, Vec<ValidationFinding>) =
         findings.into_iter().partition(|it| it.wrong.is_some());
     notes.extend(warnings.into_iter().map(|finding| finding.text));

@@ -110,6 +110,7 @@ pub fn restore_configuration(
     let mut earlier = earlier.unwrap_or_else(|| current.clone());
     agent_state::synchronize(&mut earlier, &current, reverted);
     session.document = Document::new(earlier);
+    session.has_import = true;
 }
 
 /// Formats the author of a change, with the uid reported by the kernel.

@@ -23,6 +23,8 @@ pub struct ConfigSession {
     pub document: Document,
     /// The resources that a text has deleted by omitting them, rather than by naming them.
     pub omitted: BTreeSet<String>,
+    /// Whether the pending changes include a configuration that was exported or stored, not typed.
+    pub has_import: bool,
 }
 
 impl ConfigSession {
@@ -36,6 +38,7 @@ impl ConfigSession {
             document: Document::new(configuration),
             base,
             omitted: BTreeSet::new(),
+            has_import: false,
         }
     }
 

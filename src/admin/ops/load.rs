@@ -67,6 +67,9 @@ pub fn load(
 ) -> Result<Vec<String>, Failure> {
     let LoadInput { name, source, .. } = *text;
     let old = session.document.configuration().clone();
+    // XML is exported rather than typed, and every export from Pacemaker has this option.
+    session.has_import |=
+        matches!(text.language, InputFormat::Xml) || source.contains("cluster-infrastructure");
     let mut non_members = Vec::new();
     match (text.language, mode) {
         (InputFormat::Xml, LoadMode::Update) => {

@@ -1,7 +1,9 @@
 //! The meta attributes of primitives, and the parameters common to all fence devices.
 
+use systole_protocol::coordinator::restart_backoff;
+
 use super::xml::text_element;
-use crate::xml::Element;
+use crate::{cib::config::options::Kind, xml::Element};
 
 /// A meta attribute or fence device parameter.
 pub struct Opt {
@@ -174,6 +176,108 @@ pub const PRIMITIVE: &[Opt] = &[
         "whether the guest node's connection can be live-migrated",
     ),
 ];
+
+/// The meta attributes of clones, and those that only Systole has.
+const OTHER_META_ATTRIBUTES: &[Opt] = &[
+    opt("clone-max", "score", None, "number of instances"),
+    opt(
+        "clone-min",
+        "score",
+        None,
+        "number of instances that dependent resources wait for",
+    ),
+    opt(
+        "clone-node-max",
+        "score",
+        None,
+        "number of instances on one node",
+    ),
+    opt(
+        "globally-unique",
+        "boolean",
+        None,
+        "whether the instances are distinct",
+    ),
+    opt(
+        "interleave",
+        "boolean",
+        None,
+        "whether orderings between clones apply within each node",
+    ),
+    opt("master-max", "score", None, "former name of promoted-max"),
+    opt(
+        "master-node-max",
+        "score",
+        None,
+        "former name of promoted-node-max",
+    ),
+    opt(
+        "notify",
+        "boolean",
+        None,
+        "whether instances are notified of each other's actions",
+    ),
+    opt(
+        "ordered",
+        "boolean",
+        None,
+        "whether instances start one after another",
+    ),
+    opt(
+        "promotable",
+        "boolean",
+        None,
+        "whether instances can be promoted",
+    ),
+    opt(
+        "promoted-max",
+        "score",
+        None,
+        "number of promoted instances",
+    ),
+    opt(
+        "promoted-node-max",
+        "score",
+        None,
+        "number of promoted instances on one node",
+    ),
+    opt(
+        restart_backoff::ATTRIBUTE,
+        "duration",
+        None,
+        "delay of the second restart after a failure",
+    ),
+    opt(
+        restart_backoff::MAX_ATTRIBUTE,
+        "duration",
+        None,
+        "longest delay of a restart",
+    ),
+    opt(
+        "stop-grace",
+        "duration",
+        None,
+        "time after which an isolated node kills the resource",
+    ),
+];
+
+/// Returns the meta attributes of all kinds of resource.
+pub(crate) fn all_meta_attributes() -> impl Iterator<Item = &'static Opt> {
+    PRIMITIVE.iter().chain(OTHER_META_ATTRIBUTES)
+}
+
+/// Returns the type of a known meta attribute.
+pub(crate) fn meta_attribute_kind(name: &str) -> Option<Kind> {
+    let attribute = all_meta_attributes().find(|it| it.name == name)?;
+    Some(match attribute.kind {
+        "boolean" => Kind::Boolean,
+        "score" => Kind::Score,
+        "duration" | "timeout" => Kind::Duration,
+        "port" => Kind::Count,
+        "select" => Kind::Choice(attribute.choice),
+        _ => Kind::Text,
+    })
+}
 
 /// The parameters common to all fence devices.
 pub const FENCING: &[Opt] = &[

@@ -5,10 +5,11 @@
 //! apply log entries identically, whatever its release. A whole CIB is upgraded from its schema to
 //! the newest one, and rejected if invalid. If a whole configuration lists different nodes, its
 //! node list is replaced with this cluster's. Any other write that would exclude a member is
-//! rejected. So is a write that breaks the rules of pair mode, or whose result the parser would
-//! not read back.
+//! rejected. So is a write that breaks the rules of pair mode, gives a setting an invalid value,
+//! or has a result that the parser would not read back.
 
 mod node_addresses;
+mod settings;
 
 use std::collections::BTreeMap;
 
@@ -63,6 +64,7 @@ impl Service {
         check_dependency_chains(&state.cib, command)?;
         check_pair_mode(&state, command, needs_confirmation)?;
         node_addresses::check(&state, command)?;
+        settings::check(&state, command)?;
         Ok(request)
     }
 }

@@ -144,7 +144,7 @@ fn duplicate_address(_: &Stage<'_>, anna: &Browser) {
     );
     anna.reads(&problem("object.id"), &["already in use"]);
     fill(anna, &[("object.id", "second")]);
-    anna.reads("#plan", &["ip=10.77.0.100 is already used by vip"]);
+    anna.reads("#plan", &["both have the address 10.77.0.100"]);
     assert_eq!(anna.text(&problem("object.id")), "");
     anna.abandon_input();
 }

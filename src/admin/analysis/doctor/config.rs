@@ -178,8 +178,8 @@ fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
             kind: "outlives-its-node",
             object: rsc.id.to_string(),
             what: format!("{} can't be stopped by killing its processes, and fencing is disabled", rsc.id),
-            why: "If an isolated node cannot stop the resource in time, the resource keeps running \
-             while another node uses the same data.",
+            why: "An isolated node that cannot stop it in time resets itself; where that is impossible, \
+             recovery is blocked. A hung or paused host does neither, and may still use the data.",
             command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
         })
         .collect()
@@ -251,9 +251,12 @@ fn is_rule_expired(part: &Element, now: DateTime) -> bool {
     }
 }
 
-/// Reports misspelt names, which the cluster ignores.
+/// Reports misspelt names and invalid values, which the cluster ignores.
 fn check_spelling(input: &DoctorInput<'_>) -> Vec<Finding> {
     let configuration = input.cib.configuration().into_iter();
+    let invalid = configuration
+        .clone()
+        .flat_map(validate::settings::invalid_settings);
     let names = configuration.flat_map(|it| validate::find_misspellings(it, &|_| true));
     names
         .map(|it| Finding {
@@ -264,6 +267,14 @@ fn check_spelling(input: &DoctorInput<'_>) -> Vec<Finding> {
             command: format!("crm configure edit {}", it.object),
             object: it.object,
         })
+        .chain(invalid.map(|it| Finding {
+            severity: Severity::Warning,
+            kind: "invalid-value",
+            object: String::new(),
+            what: it.to_string(),
+            why: "It was stored or imported, and cannot take effect as written.",
+            command: "crm configure edit".into(),
+        }))
         .collect()
 }
 

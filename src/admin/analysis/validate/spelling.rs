@@ -1,48 +1,14 @@
 //! Detects misspelt meta attributes, operation names and fencer parameters. Users, rules and agents
 //! may define their own names, so an unknown name is reported only if it is close to a known name.
 
-use systole_host::health_check::{self, HealthCheck};
+use systole_host::health_check;
 use systole_protocol::coordinator::restart_backoff;
 use systole_protocol::executor::TOLERATED_FAILURES_PARAMETER;
 
-use crate::{cib::config::device, language::closest_match, ops::object::is_resource, xml::Element};
-
-/// Meta attributes of resources and clones, including legacy names.
-pub(crate) const META_ATTRIBUTES: &[&str] = &[
-    "allow-migrate",
-    "allow-unhealthy-nodes",
-    "clone-max",
-    "clone-min",
-    "clone-node-max",
-    "container-attribute-target",
-    "critical",
-    "failure-timeout",
-    "globally-unique",
-    "interleave",
-    "is-managed",
-    "maintenance",
-    "master-max",
-    "master-node-max",
-    "migration-threshold",
-    "multiple-active",
-    "notify",
-    "ordered",
-    "priority",
-    "promotable",
-    "promoted-max",
-    "promoted-node-max",
-    "remote-addr",
-    "remote-allow-migrate",
-    "remote-connect-timeout",
-    "remote-node",
-    "remote-port",
-    "requires",
-    "resource-stickiness",
-    restart_backoff::ATTRIBUTE,
-    restart_backoff::MAX_ATTRIBUTE,
-    "stop-grace",
-    "target-role",
-];
+use crate::{
+    cib::config::device, language::closest_match, ops::object::is_resource,
+    show::resource_options::all_meta_attributes, xml::Element,
+};
 
 /// Operations on resources and fence devices.
 const OPERATIONS: &[&str] = &[
@@ -146,28 +112,24 @@ fn nvpair_names(set: &Element) -> impl Iterator<Item = &str> {
 }
 
 fn suggest_meta_attribute(name: &str) -> Option<String> {
-    let meant = closest_known_name(name, META_ATTRIBUTES)?;
+    let known: Vec<&str> = all_meta_attributes().map(|it| it.name).collect();
+    let meant = closest_known_name(name, &known)?;
     Some(format!(
         "there is no meta attribute {name:?} (did you mean {meant:?}?)"
     ))
 }
 
-/// Reports a setting for failure handling that is misspelt, misplaced or invalid.
+/// Reports a setting for failure handling that is misspelt or misplaced.
 fn check_failure_handling(pair: &Element, is_monitor_parameter: bool) -> Option<String> {
     const PARAMETERS: [&str; 2] = [health_check::PARAMETER, TOLERATED_FAILURES_PARAMETER];
-    let (name, value) = (pair.get("name")?, pair.get("value")?);
+    let name = pair.get("name")?;
     let cause = match name {
         _ if PARAMETERS.contains(&name) && !is_monitor_parameter => {
             format!("it is a parameter of a monitor: write `op monitor interval=10s {name}=...`")
         }
-        health_check::PARAMETER => value.parse::<HealthCheck>().err()?,
-        TOLERATED_FAILURES_PARAMETER if value.parse::<u32>().is_err() => {
-            format!("{value:?} is not a count: write a number such as 2")
+        restart_backoff::ATTRIBUTE | restart_backoff::MAX_ATTRIBUTE if is_monitor_parameter => {
+            format!("it is a meta attribute: write `meta {name}=...`")
         }
-        restart_backoff::ATTRIBUTE | restart_backoff::MAX_ATTRIBUTE => match is_monitor_parameter {
-            true => format!("it is a meta attribute: write `meta {name}=...`"),
-            false => crate::terms::span::parse_ms(value).err()?.to_string(),
-        },
         _ if is_monitor_parameter => {
             format!("did you mean {:?}?", closest_known_name(name, &PARAMETERS)?)
         }
@@ -252,8 +214,8 @@ mod tests {
 
     #[test]
     fn listed_meta_attributes_are_accepted() {
-        for name in META_ATTRIBUTES {
-            assert_eq!(suggest_meta_attribute(name), None);
+        for attribute in all_meta_attributes() {
+            assert_eq!(suggest_meta_attribute(attribute.name), None);
         }
     }
 }

@@ -8,10 +8,10 @@ use crate::{
 };
 
 /// A primitive with its effective parameters.
-struct Primitive<'a> {
-    element: &'a Element,
-    agent: AgentName,
-    parameters: BTreeMap<&'a str, &'a str>,
+pub(super) struct Primitive<'a> {
+    pub(super) element: &'a Element,
+    pub(super) agent: AgentName,
+    pub(super) parameters: BTreeMap<&'a str, &'a str>,
 }
 
 /// Returns a warning for each changed primitive that has the same unique parameters as another
@@ -73,7 +73,7 @@ pub(super) fn find_duplicates(
     warnings
 }
 
-fn read_primitives<'a>(root: &'a Element, resources: &'a Element) -> Vec<Primitive<'a>> {
+pub(super) fn read_primitives<'a>(root: &'a Element, resources: &'a Element) -> Vec<Primitive<'a>> {
     // A primitive in a bundle has its container's own addresses and files.
     let outside_bundles = resources.children().filter(|it| !it.is("bundle"));
     let elements = outside_bundles.flat_map(Element::descendants);
