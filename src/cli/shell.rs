@@ -6,6 +6,7 @@ use std::io::Write;
 
 use crate::{
     access::{self, Access, unexpected_response},
+    analysis::requested_state::{RequestedState, require_state},
     cib::Cib,
     failure::Failure,
     ops::configuration::ConfigSession,
@@ -147,6 +148,20 @@ impl Shell {
         } else {
             Ok(())
         }
+    }
+
+    /// If waiting was requested, fails unless the resources reach this state.
+    pub(crate) fn require_state(
+        &mut self,
+        ids: &[String],
+        state: RequestedState<'_>,
+    ) -> Result<(), Failure> {
+        if !self.wait || require_state(&mut *self.access, ids, state).is_ok() {
+            return Ok(());
+        }
+        // A command that changed nothing has not waited yet.
+        self.settle(true)?;
+        require_state(&mut *self.access, ids, state)
     }
 
     /// Sends a request to the daemon and prints the response.

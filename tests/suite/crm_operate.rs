@@ -392,7 +392,9 @@ fn doctor_finds_missing_agent_and_monitor() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     assert_eq!(node.run(&["crm", "doctor"]).status.code(), Some(0));
-    node.ok("crm -w configure primitive d ocf:systole:Dummy");
+    let file = node.dir.path().join("d.crm");
+    std::fs::write(&file, "primitive d ocf:systole:Dummy").expect("writable");
+    node.ok(&format!("crm -w configure load update {}", file.display()));
     node.ok("crm -F configure primitive x ocf:nobody:Nothing op monitor interval=10s");
     let told = node.run(&["crm", "doctor", "--json"]);
     assert_eq!(told.status.code(), Some(2), "{told:?}");

@@ -430,7 +430,7 @@ fn an_outage_and_a_failure_are_counted() {
         text.contains("systole_action_seconds_bucket{agent=\"ocf:systole:Dummy\",action=\"start\"")
     );
     let began = Instant::now();
-    node.ok("crm -w configure location away one -inf: n1");
+    node.ok("crm -F -w configure location away one -inf: n1");
     std::thread::sleep(Duration::from_secs(2));
     node.ok("crm -w configure delete away");
     let text = web.fresh();

@@ -405,7 +405,7 @@ fn commit_requires_the_previewed_plan_to_be_current() {
         200
     );
     assert_eq!(get(&web, "/moves")["moves"], json!([]));
-    let again = json!({"resource": "two", "node": "n1", "ban": true, "for": "1h"});
+    let again = json!({"resource": "two", "node": "n1", "ban": true, "for": "1h", "force": true});
     assert_eq!(post(&web, "/moves", &again).status, 200);
     assert!(get(&web, "/moves")["moves"][0]["until"].is_string());
     assert_eq!(post(&web, "/nodes/n1/standby", &json!({})).status, 200);

@@ -5,7 +5,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::loopback::Node;
+use crate::loopback::{Cluster, Node, set_mode};
+use crate::wait::until;
 
 #[test]
 fn a_truncated_file_deletes_no_running_resource() {
@@ -183,5 +184,150 @@ fn the_webhook_agent_passes_no_secret_as_an_argument() {
     assert!(
         input.contains("HIDEurl") && !arguments.contains("HIDE"),
         "{output:?}"
+    );
+}
+
+/// Installs an agent whose start runs this shell command first, and returns its file.
+fn install_agent(node: &Node, start: &str) -> std::path::PathBuf {
+    let agent = node.home().join("agents/ocf/vendor/app");
+    let text = format!(
+        r#"#!/bin/sh
+state="$HA_RSCTMP/$OCF_RESOURCE_INSTANCE.$OCF_RESKEY_name"
+case "$1" in
+meta-data) echo '<resource-agent name="app"><parameters><parameter name="name"/></parameters><actions>
+<action name="stop" timeout="90s"/><action name="monitor" interval="1s"/>
+</actions></resource-agent>' ;;
+start) {start}; touch "$state" ;;
+stop) rm -f "$state" ;;
+monitor) [ -e "$state" ] || exit 7 ;;
+esac
+"#
+    );
+    fs::create_dir_all(agent.parent().expect("a directory")).expect("writable");
+    fs::write(&agent, text).expect("writable");
+    set_mode(&agent, 0o755);
+    agent
+}
+
+fn unfenced_node() -> Node {
+    let node = Node::start();
+    node.ok("crm -w configure property stonith-enabled=false");
+    node
+}
+
+#[test]
+fn a_new_cluster_and_a_new_primitive_get_safe_settings() {
+    let node = unfenced_node();
+    install_agent(&node, ":");
+    node.ok("crm -w configure primitive app ocf:vendor:app");
+    let shown = node.ok("crm configure show");
+    for part in [
+        "resource-stickiness=1",
+        "failure-timeout=15min",
+        "op monitor interval=1s",
+        "timeout=90s",
+    ] {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+}
+
+#[test]
+fn every_client_is_refused_a_new_invalid_value() {
+    let node = unfenced_node();
+    node.ok("crm -w configure primitive a ocf:systole:Dummy");
+    let before = node.ok("crm configure show");
+    for line in [
+        "crm resource meta a set target-role Stoped",
+        "crm --force configure rsc_defaults migration-threshold=three",
+        "crm_attribute -n maintenance-mode -v ture",
+        "crm_resource -r a --meta -p is-managed -v flase",
+    ] {
+        let (code, error) = node.refused(line);
+        assert!(code == 78 && error.contains("can't be"), "{line}: {error}");
+    }
+    assert_eq!(node.ok("crm configure show"), before);
+}
+
+#[test]
+fn a_script_cannot_take_a_service_down_by_mistake() {
+    let node = unfenced_node();
+    install_agent(&node, ":");
+    node.ok("crm -w configure primitive app ocf:vendor:app");
+    let ban = "configure location nowhere app rule -inf: not_defined pingd";
+    let (code, error) = node.refused(&format!("crm {ban}"));
+    assert!(code == 107 && error.contains("stops app"), "{error}");
+    node.ok(&format!("crm -w --force {ban}"));
+    let (_, error) = node.refused("crm -w resource start app");
+    assert!(error.contains("app is not running"), "{error}");
+}
+
+#[test]
+fn waiting_fails_if_the_start_fails() {
+    let node = unfenced_node();
+    install_agent(&node, "exit 1");
+    let (_, error) = node.refused("crm -w configure primitive app ocf:vendor:app");
+    assert!(error.contains("app is not running"), "{error}");
+    node.ok("crm -w resource stop app");
+}
+
+#[test]
+fn an_agent_that_cannot_be_run_stops_nothing() {
+    let node = unfenced_node();
+    let agent = install_agent(&node, ":");
+    node.ok("crm -w configure primitive app ocf:vendor:app");
+    set_mode(&agent, 0o777);
+    until("two monitors", || {
+        node.log()
+            .matches("tolerating a failure of app_monitor")
+            .count()
+            >= 2
+    });
+    assert!(!node.ok("cibadmin -Q").contains("fail-count"));
+}
+
+#[test]
+fn a_refresh_does_not_forget_what_runs() {
+    let node = unfenced_node();
+    let running = node.dir.path().join("running");
+    fs::create_dir(&running).expect("writable");
+    let agent = install_agent(&node, ":");
+    let text = fs::read_to_string(&agent).expect("a file");
+    let directory = running.to_str().expect("UTF-8");
+    fs::write(&agent, text.replace("$HA_RSCTMP", directory)).expect("writable");
+    for line in [
+        "configure primitive app ocf:vendor:app params name=old",
+        "resource unmanage app",
+        "resource param app set name new",
+        "resource refresh app",
+        "resource manage app",
+    ] {
+        node.ok(&format!("crm -w {line}"));
+    }
+    until("the restart", || running.join("app.new").exists());
+    assert!(!running.join("app.old").exists());
+}
+
+#[test]
+fn two_voters_need_a_choice_or_enter_two_node_mode() {
+    let cluster = Cluster::empty().with_nodes(2);
+    let configure = |line: &str| {
+        let words: Vec<&str> = ["crm", "configure"]
+            .into_iter()
+            .chain(line.split(' '))
+            .collect();
+        cluster.run(1, &words)
+    };
+    let (is_accepted, text) = configure("primitive a ocf:systole:Dummy");
+    assert!(!is_accepted && text.contains("witness"), "{text}");
+    let device = "primitive power stonith:fence_hook params hook=/bin/true pcmk_host_list=n1,n2";
+    assert!(configure(device).0);
+    let is_on = |it: &Cluster| it.say(1, "corosync-quorumtool").contains("2Node");
+    cluster.eventually("two-node mode", is_on);
+    assert!(configure("primitive a ocf:systole:Dummy").0);
+    cluster.say(1, "crm cluster two-node off");
+    assert!(
+        cluster
+            .say(1, "crm configure show")
+            .contains("auto-two-node=false")
     );
 }

@@ -17,6 +17,8 @@ pub(crate) mod pending_ops;
 pub mod problems;
 pub mod quorum;
 pub mod readiness;
+pub mod requested_state;
 pub mod service;
 pub mod takeover;
+pub mod two_nodes;
 pub mod validate;

@@ -66,7 +66,7 @@ pub fn commit(
     change: &ChangeRequest,
     options: &CommitOptions,
 ) -> Result<CommitOutcome, CommitRejection> {
-    commit_with_check(access, change, options, |_, _| Ok(Vec::new()))
+    commit_with_check(access, change, options, |_, _, _| Ok(Vec::new()))
 }
 
 /// Like [`commit`], but first passes the old and the new CIB of a configuration write to `check`,
@@ -78,7 +78,7 @@ pub fn commit_with_check(
     access: &mut dyn Access,
     change: &ChangeRequest,
     options: &CommitOptions,
-    check: impl FnOnce(&Element, &Element) -> Result<Vec<String>, Failure>,
+    check: impl FnOnce(&mut dyn Access, &Element, &Element) -> Result<Vec<String>, Failure>,
 ) -> Result<CommitOutcome, CommitRejection> {
     access.comment_on(options.comment.as_deref().unwrap_or_default());
     let old = match &options.shown {
@@ -92,7 +92,7 @@ pub fn commit_with_check(
         return perform_action(access, change, options, old);
     }
     let mut evaluated = change.evaluate(access, old)?;
-    let notes = check(evaluated.old.root(), evaluated.final_cib())?;
+    let notes = check(access, evaluated.old.root(), evaluated.final_cib())?;
     evaluated.notes.extend(notes);
     let (old, new) = (evaluated.old.root(), evaluated.final_cib());
     if patch::diff(old, new).without_versions().changes.is_empty() {

@@ -10,6 +10,7 @@ mod copy;
 mod dry_run;
 mod fencing;
 pub mod form;
+pub mod harm;
 mod move_check;
 mod plan;
 mod request;

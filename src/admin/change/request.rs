@@ -146,6 +146,19 @@ pub enum MoveLifetime {
 }
 
 impl ChangeRequest {
+    /// Whether a stop that the change causes could be unintended.
+    pub fn may_stop_by_mistake(&self) -> bool {
+        match self {
+            Self::Text { .. } | Self::Edit(_) => true,
+            Self::Resource { operation, .. } => matches!(
+                operation,
+                ResourceOperation::Move { .. } | ResourceOperation::Ban { .. }
+            ),
+            Self::Batch(changes) => changes.iter().any(Self::may_stop_by_mistake),
+            Self::Delete { .. } | Self::Rollback { .. } | Self::Node { .. } => false,
+        }
+    }
+
     /// Returns the equivalent shell command. A configuration text is represented as a file.
     pub fn command_line(&self) -> String {
         match self {

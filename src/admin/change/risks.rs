@@ -1,6 +1,6 @@
 //! The mistakes in a change that only a trial shows: the nodes validate what it adds or changes.
 
-use systole_protocol::readiness::ReadinessRequest;
+use systole_protocol::readiness::{NodeFault, ReadinessRequest};
 
 use super::plan::{GuardRail, forecast_steps};
 use crate::{
@@ -29,6 +29,8 @@ pub enum DeviceCheck {
 pub struct Trial {
     /// What would fail.
     pub risks: Vec<GuardRail>,
+    /// The faults behind these risks.
+    pub faults: Vec<NodeFault>,
     /// A sentence for each node that could not be checked.
     pub unchecked: Vec<String>,
     /// The number of nodes that were checked.
@@ -98,14 +100,16 @@ pub fn try_on_nodes(
     let faults = response
         .iter()
         .flat_map(|(node, result)| result.iter().flatten().map(|it| (node.clone(), it.clone())));
-    let faults = summarize_faults(&faults.collect::<Vec<_>>()).into_iter();
+    let faults: Vec<NodeFault> = faults.collect();
     Trial {
-        risks: faults
+        risks: summarize_faults(&faults)
+            .into_iter()
             .map(|it| GuardRail {
                 kind: "validation",
                 text: it.text,
             })
             .collect(),
+        faults,
         unchecked: readiness::unchecked_nodes(&response),
         checked: response.iter().filter(|(_, it)| it.is_ok()).count(),
     }
@@ -113,13 +117,12 @@ pub fn try_on_nodes(
 
 /// Returns the probable mistakes in a change of a live cluster that gets no preview. What a command
 /// plainly asks for, such as a stop, is no mistake.
-pub fn probable_mistakes(access: &mut dyn Access, old: &Element, new: &Element) -> Vec<String> {
+pub fn probable_mistakes(trial: &Trial, old: &Element, new: &Element) -> Vec<String> {
     let sections = ["resources", "constraints", "fencing-topology"];
-    if !access.live() || !sections.iter().any(|it| differs(old, new, it)) {
+    if !sections.iter().any(|it| differs(old, new, it)) {
         return Vec::new();
     }
-    let trial = try_on_nodes(access, old, new, DeviceCheck::Parameters);
-    let mut found: Vec<String> = trial.risks.into_iter().map(|it| it.text).collect();
+    let mut found: Vec<String> = trial.risks.iter().map(|it| it.text.clone()).collect();
     if is_small(new)
         && let Ok(forecast) = forecast_steps(old, std::slice::from_ref(new), None)
     {
@@ -152,9 +155,7 @@ pub fn probable_mistakes_in(access: &mut dyn Access, command: &Command) -> Vec<S
     let Some(Ok(old)) = is_relevant.then(|| access.deciding()) else {
         return Vec::new();
     };
-    probable_mistakes(
-        access,
-        old.root(),
-        cib::apply_to_file(&old, command).cib.root(),
-    )
+    let new = cib::apply_to_file(&old, command).cib;
+    let trial = try_on_nodes(access, old.root(), new.root(), DeviceCheck::Parameters);
+    probable_mistakes(&trial, old.root(), new.root())
 }

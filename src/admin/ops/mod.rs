@@ -5,6 +5,7 @@
 //! Side effects: whatever is behind `access`; local agents and their files. Prints nothing;
 //! progress is shown through `waiting`.
 
+pub mod advised_operations;
 pub mod agent_state;
 pub mod agents;
 pub mod attribute;
@@ -35,4 +36,5 @@ pub mod safeguards;
 pub mod shadow;
 pub mod ticket;
 pub mod transition_archive;
+mod unprobed;
 pub mod wait;

@@ -5,24 +5,28 @@
 use crate::{
     analysis::{
         forecast,
+        requested_state::{RequestedState, changed_primitives},
+        two_nodes,
         validate::{self, ValidationFinding},
     },
     args::CommitArgs,
     change::{
-        self, WriteAttempt, config_version, forecast_steps, missing_fence_device_warning,
+        self, WriteAttempt, config_version, forecast_steps, harm, missing_fence_device_warning,
         outdated_error, query_quorum,
-        risks::{self, DeviceCheck},
+        risks::{self, DeviceCheck, Trial},
         write_if_preview_matches,
     },
     cib::{Cib, patch, upgrade},
     clock,
     failure::Failure,
     language::Document,
-    ops::{configuration::ConfigSession, deletions, safeguards, wait},
+    ops::{configuration::ConfigSession, deletions, safeguards},
     shell::Shell,
     terms::{CrmExit, DateTime, span},
     xml::Element,
 };
+
+const FORCE_HINT: &str = "if that is intended, run crm with --force";
 
 /// Commits the session's pending changes.
 pub(crate) fn commit(shell: &mut Shell, options: &CommitArgs, force: bool) -> Result<(), Failure> {
@@ -38,15 +42,16 @@ fn commit_session(
 ) -> Result<(), Failure> {
     let session = shell.session()?;
     let (old, new) = (session.base.root().clone(), session.changed());
+    let is_import = session.has_import;
     // Convert legacy syntax, so that `ms` creates a promotable clone in the current schema.
     let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
-    let result = report_findings(shell, validate::validate_changes(&old, &new), force)
+    let result = report_findings(shell, validate::validate_load(&old, &new, is_import), force)
         .and_then(|()| protect_omitted(shell, &old, &new, options, force))
         .and_then(|()| match needs_preview(shell, options) {
             true => Ok(()),
-            false => report_mistakes(shell, &old, &new, may_ask),
+            false => report_mistakes(shell, &old, &new, may_ask, force),
         })
-        .and_then(|()| preview_and_write(shell, &old, &new, options));
+        .and_then(|()| preview_and_write(shell, &old, &new, options, force));
     match result {
         Ok(written) => {
             if written
@@ -58,11 +63,8 @@ fn commit_session(
             if written || !shell.deferred {
                 shell.session = None;
             }
-            if written && shell.wait {
-                wait::until_idle(&mut *shell.access, 3600)
-            } else {
-                Ok(())
-            }
+            shell.settle(written)?;
+            shell.require_state(&changed_primitives(&old, &new), RequestedState::NotFailed)
         }
         Err(failure) => {
             if !shell.deferred {
@@ -172,24 +174,61 @@ pub(super) fn report_findings(
     first.map_or(Ok(()), Err)
 }
 
-/// Warns of probable mistakes. With `may_ask`, a user at a terminal has to confirm them.
+/// Warns of probable mistakes, and refuses those that take a service down. With `may_ask`, a user at
+/// a terminal has to confirm them instead.
 pub(super) fn report_mistakes(
     shell: &mut Shell,
     old: &Element,
     new: &Element,
     may_ask: bool,
+    force: bool,
 ) -> Result<(), Failure> {
-    let mistakes = risks::probable_mistakes(&mut *shell.access, old, new);
+    if !shell.access.live() {
+        return Ok(());
+    }
+    let trial = risks::try_on_nodes(&mut *shell.access, old, new, DeviceCheck::Parameters);
+    let mut mistakes = risks::probable_mistakes(&trial, old, new);
+    let asks = may_ask && shell.person && !shell.force;
+    match refuse_harm(shell, old, new, &trial, force) {
+        Err(harm) if asks && harm.message.starts_with(harm::REFUSAL) => {
+            mistakes.push(harm.message.replace(harm::REFUSAL, "the change"))
+        }
+        result => result?,
+    }
     mistakes.iter().for_each(|it| shell.warn(it));
-    if !mistakes.is_empty() && may_ask && shell.person && !shell.force {
+    if !mistakes.is_empty() && asks {
         require_confirmation(shell)?;
     }
     Ok(())
 }
 
-/// Refuses (with `is_safe`), asks or warns if a standby, move or ban would leave a service down.
+fn refuse_harm(
+    shell: &mut Shell,
+    old: &Element,
+    new: &Element,
+    trial: &Trial,
+    force: bool,
+) -> Result<(), Failure> {
+    if force || shell.force || !shell.access.live() {
+        return Ok(());
+    }
+    two_nodes::refuse_first_service(&mut *shell.access, old, new)?;
+    harm::refuse_harm(old, new, &trial.faults).map_err(|it| it.with_hint(FORCE_HINT))
+}
+
+/// How a standby, move or ban is treated that leaves a service down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Relocation {
+    /// A standby asks for the stop, so it only draws a warning.
+    Standby,
+    /// A move or ban is refused unless it is forced or confirmed.
+    Move,
+}
+
+/// Refuses, asks or warns if a relocation would leave a service down. `is_safe` always refuses.
 pub(super) fn check_relocation(
     shell: &mut Shell,
+    relocation: Relocation,
     is_safe: bool,
     change: impl FnOnce(&mut dyn crate::access::Access) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
@@ -199,12 +238,15 @@ pub(super) fn check_relocation(
         found => found?,
     };
     found.iter().for_each(|it| shell.warn(it));
+    let refusal = Failure::new(
+        CrmExit::UNSAFE,
+        "nothing was changed, because a service would be down",
+    );
     match found.is_empty() {
-        false if is_safe => Err(Failure::new(
-            CrmExit::UNSAFE,
-            "nothing was changed, because a service would be down",
-        )),
-        false if shell.person && !shell.force => require_confirmation(shell),
+        false if is_safe => Err(refusal),
+        false if shell.force => Ok(()),
+        false if shell.person => require_confirmation(shell),
+        false if relocation == Relocation::Move => Err(refusal.with_hint(FORCE_HINT)),
         _ => Ok(()),
     }
 }
@@ -223,6 +265,7 @@ fn preview_and_write(
     old: &Element,
     new: &Element,
     options: &CommitArgs,
+    force: bool,
 ) -> Result<bool, Failure> {
     let (should_prompt, needs_preview) =
         (should_prompt(shell, options), needs_preview(shell, options));
@@ -280,7 +323,7 @@ fn preview_and_write(
     let risks = preview.rails.iter().map(ToString::to_string);
     let risks: Vec<String> = risks
         .chain(removed)
-        .chain(trial.risks.into_iter().map(|it| it.text))
+        .chain(trial.risks.iter().map(|it| it.text.clone()))
         .collect();
     if options.safe && !risks.is_empty() {
         return Err(Failure::new(
@@ -295,8 +338,14 @@ fn preview_and_write(
     if options.dry_run {
         return Ok(false);
     }
-    if should_prompt {
-        require_confirmation(shell)?;
+    match should_prompt {
+        true => {
+            if !force && shell.access.live() {
+                two_nodes::refuse_first_service(&mut *shell.access, old, new)?;
+            }
+            require_confirmation(shell)?;
+        }
+        false => refuse_harm(shell, old, new, &trial, force)?,
     }
     loop {
         let digest = preview.digest();

@@ -14,6 +14,7 @@ use crate::{
     cmd::{commit::apply_change, maintenance},
     failure::Failure,
     language::{Document, KEYWORDS, Mode, ObjectSection, SecretMasker, value_text},
+    ops::advised_operations::add_advised_operations,
     ops::{
         configuration::{ConfigSession, add_statements},
         conflicts::{self, RequestedAttribute},
@@ -204,6 +205,7 @@ fn overwrite_mode(shell: &Shell) -> Mode {
 /// Applies one configuration statement.
 pub(crate) fn apply_statement(shell: &mut Shell, source: &str) -> Result<(), Failure> {
     let mode = overwrite_mode(shell);
+    let is_for_cluster = shell.access.live();
     let mut conflicting = Vec::new();
     if source.starts_with("property") && source.contains("maintenance-mode=") {
         let root = shell.session()?.changed();
@@ -214,7 +216,18 @@ pub(crate) fn apply_statement(shell: &mut Shell, source: &str) -> Result<(), Fai
         )?;
     }
     apply_change(shell, |session| {
+        let before = session.document.clone();
         add_statements(&mut session.document, source, mode)?;
+        let words: Vec<&str> = source.split_whitespace().take(2).collect();
+        if let ["primitive", id] = words.as_slice()
+            && is_for_cluster
+            && before.find(id).is_none()
+        {
+            session.edit(|root| {
+                add_advised_operations(root, id);
+                Ok(())
+            })?;
+        }
         if conflicting.is_empty() {
             return Ok(());
         }

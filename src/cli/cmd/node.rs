@@ -179,7 +179,7 @@ fn standby(
 ) -> Result<(), Failure> {
     let lifetime = words.pop_if(|word| matches!(word.as_str(), "forever" | "reboot"));
     let nodes = select_nodes(shell, words, all)?;
-    super::commit::check_relocation(shell, safe, |copy| {
+    super::commit::check_relocation(shell, super::commit::Relocation::Standby, safe, |copy| {
         node::set_permanent_standby(copy, &nodes, true).map(drop)
     })?;
     if lifetime.as_deref() != Some("reboot") {

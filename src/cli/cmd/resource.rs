@@ -1,6 +1,7 @@
 //! `crm resource`: starts, stops, moves and inspects resources.
 
 use crate::{
+    analysis::{requested_state::RequestedState, validate::settings},
     args::ResourceCommand,
     cib::{Cib, config::constraint},
     clock,
@@ -29,13 +30,14 @@ pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
     match command {
         ResourceCommand::Status { ids, json: true } => status_json(shell, &ids),
         ResourceCommand::Status { ids, .. } => status(shell, &ids),
-        ResourceCommand::Start { ids } => set_meta_attribute(shell, &ids, "target-role", "Started"),
-        ResourceCommand::Stop { ids } => set_meta_attribute(shell, &ids, "target-role", "Stopped"),
+        ResourceCommand::Start { ids } => start_or_stop(shell, &ids, RequestedState::Running),
+        ResourceCommand::Stop { ids } => start_or_stop(shell, &ids, RequestedState::Stopped),
         ResourceCommand::Restart { ids } => {
             let ids = expand_tags(shell.cib()?.root(), &ids);
             restart(&mut *shell.access, &ids)?;
             // Resources that depend on these may still be starting.
-            shell.settle(true)
+            shell.settle(true)?;
+            shell.require_state(&ids, RequestedState::NotFailed)
         }
         ResourceCommand::Promote { id } => set_target_role(shell, &id, "Promoted"),
         ResourceCommand::Demote { id } => set_target_role(shell, &id, "Unpromoted"),
@@ -84,6 +86,20 @@ pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
     }
 }
 
+fn start_or_stop(
+    shell: &mut Shell,
+    ids: &[String],
+    state: RequestedState<'_>,
+) -> Result<(), Failure> {
+    let ids = expand_tags(shell.cib()?.root(), ids);
+    let role = match state {
+        RequestedState::Stopped => "Stopped",
+        _ => "Started",
+    };
+    super::conflicting_attributes::set_meta(shell, &ids, "target-role", role)?;
+    shell.require_state(&ids, state)
+}
+
 /// Sets a meta attribute on several resources at once.
 fn set_meta_attribute(
     shell: &mut Shell,
@@ -115,7 +131,12 @@ fn expand_tags(root: &Element, ids: &[String]) -> Vec<String> {
 
 fn set_target_role(shell: &mut Shell, id: &str, role: &str) -> Result<(), Failure> {
     let changed = resource::set_role(&mut *shell.access, id, role)?;
-    shell.settle(changed)
+    shell.settle(changed)?;
+    let state = match role {
+        "Promoted" => RequestedState::Promoted,
+        _ => RequestedState::Unpromoted,
+    };
+    shell.require_state(&[id.to_owned()], state)
 }
 
 fn clean_up(
@@ -267,7 +288,7 @@ fn relocate(
         .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     let request = parse_move_request(shell, &cib, words, prefer)?;
     let force = shell.force;
-    super::commit::check_relocation(shell, safe, |copy| {
+    super::commit::check_relocation(shell, super::commit::Relocation::Move, safe, |copy| {
         moves::relocate(copy, id, &request, force).map(drop)
     })?;
     let outcome = moves::relocate(&mut *shell.access, id, &request, shell.force)?;
@@ -280,7 +301,9 @@ fn relocate(
     if let Some(banned) = outcome.banned {
         shell.warn(&banned);
     }
-    Ok(())
+    let target = request.node.as_deref().filter(|_| prefer);
+    let state = target.map_or(RequestedState::NotFailed, RequestedState::On);
+    shell.require_state(&[id.to_owned()], state)
 }
 
 fn clear(shell: &mut Shell, id: &str, node: Option<&str>) -> Result<(), Failure> {
@@ -418,7 +441,7 @@ fn run_attribute_command(
     }
 }
 
-/// Sets or deletes a value, after warning of a parameter that the agent rejects.
+/// Sets or deletes a value, after checking what it would do.
 fn change_pair(
     shell: &mut Shell,
     set: AttributeSetKind,
@@ -426,11 +449,15 @@ fn change_pair(
     name: &str,
     value: Option<&str>,
 ) -> Result<(), Failure> {
-    if set == AttributeSetKind::Params {
-        let old = shell.access.cib()?.into_root();
-        let mut new = old.clone();
-        put_pair(&mut new, set, id, name, value)?;
-        super::commit::report_mistakes(shell, &old, &new, true)?;
+    let old = shell.access.cib()?.into_root();
+    let mut new = old.clone();
+    put_pair(&mut new, set, id, name, value)?;
+    if let Some((old, new)) = old.child("configuration").zip(new.child("configuration"))
+        && let Some(invalid) = settings::new_invalid_settings(old, new).pop()
+    {
+        return Err(Failure::new(CrmExit::CONFIG, invalid.problem).with_hint(invalid.remedy));
     }
-    shell.edit(|root| put_pair(root, set, id, name, value))
+    super::commit::report_mistakes(shell, &old, &new, true, false)?;
+    shell.edit(|root| put_pair(root, set, id, name, value))?;
+    shell.require_state(&[id.to_owned()], RequestedState::NotFailed)
 }

@@ -12,6 +12,8 @@ use super::problem::Problem;
 use super::query_flags::{QueryFlags, take_node};
 use super::request::{ApiRequest, ApiResponse, deserialize_body};
 use super::status::full_status;
+use systole_admin::change::harm::refuse_harm;
+use systole_admin::change::risks::{DeviceCheck, try_on_nodes};
 use systole_admin::change::{
     ChangeRequest, CommitOptions, CommitOutcome, InputFormat, Interrupted, LoadMode, Mark,
     MoveLifetime, NodeOperation, Plan, ResourceOperation, commit_with_check, plan_with_check,
@@ -65,7 +67,8 @@ pub(super) struct CommitParameters {
     /// Refuse the change if it would delete a resource, constraint, property or other object.
     #[serde(default)]
     safe: bool,
-    /// Delete the resources that a text omits, even if they are running.
+    /// Apply the change even if it stops a running service that it does not ask to stop, or deletes
+    /// one that a text omits.
     #[serde(default)]
     force: bool,
     /// `version` and `digest` of the plan that was reviewed. If the plan has changed since, nothing
@@ -261,14 +264,22 @@ fn commit_or_plan(
     if is_dry_run {
         return compute_plan(request, change, deletions);
     }
+    let is_protected = !options.force && options.shown.is_none() && change.may_stop_by_mistake();
     let options = CommitOptions {
         shown: options.shown,
         comment: options.comment,
         confirm_within_s: options.confirm_within_s.filter(|seconds| *seconds > 0),
     };
     let CommitOutcome { changed, notes } =
-        commit_with_check(request.cluster(), change, &options, |old, new| {
-            deletions.check(old, new)
+        commit_with_check(request.cluster(), change, &options, |access, old, new| {
+            let notes = deletions.check(old, new)?;
+            if is_protected {
+                systole_admin::analysis::two_nodes::refuse_first_service(access, old, new)?;
+                let trial = try_on_nodes(access, old, new, DeviceCheck::Parameters);
+                refuse_harm(old, new, &trial.faults)
+                    .map_err(|it| it.with_hint("if that is intended, send \"force\": true"))?;
+            }
+            Ok(notes)
         })?;
     ApiResponse::json(ChangeResult {
         command: change.command_line(),

@@ -215,7 +215,7 @@ fn is_promoted(placement: &PlacementMap, rsc: &str) -> bool {
     nodes.into_iter().any(|(_, role)| *role == Role::Promoted)
 }
 
-fn placement_warnings(
+pub(super) fn placement_warnings(
     without: &SimulationRun,
     with: &SimulationRun,
     new: &Element,
@@ -348,7 +348,10 @@ fn fenced_nodes(run: &SimulationRun) -> Vec<(String, String)> {
         .collect()
 }
 
-fn fencing_warnings(without: &SimulationRun, with: &SimulationRun) -> Vec<ChangeWarning> {
+pub(super) fn fencing_warnings(
+    without: &SimulationRun,
+    with: &SimulationRun,
+) -> Vec<ChangeWarning> {
     let fenced_without_change = fenced_nodes(without);
     fenced_nodes(with)
         .into_iter()

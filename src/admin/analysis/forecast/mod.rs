@@ -65,6 +65,36 @@ impl Forecast {
     }
 }
 
+/// Returns the managed services that the change from `old` to `new` leaves down, and the nodes that
+/// it has fenced.
+pub(crate) fn outages_caused(
+    old: &Element,
+    new: &Element,
+    input: &Input,
+) -> Result<Vec<ChangeWarning>, simulate::Error> {
+    let without = simulate_until_stable(old, input)?;
+    let with = simulate_until_stable(new, input)?;
+    let facts = &without.initial_outcome().facts;
+    // The end of maintenance carries out what was requested during it.
+    let is_managed_service = |id: &str| {
+        let mut all = facts.rscs.iter();
+        all.any(|it| it.xml_id == id && it.flags.managed && !it.flags.fence_device)
+    };
+    let mut found = guard_rails::placement_warnings(&without, &with, new);
+    found.retain(|it| match it {
+        ChangeWarning::Nowhere { rsc, .. } | ChangeWarning::NonePromoted { rsc } => {
+            is_managed_service(rsc)
+        }
+        _ => false,
+    });
+    let is_online = |name: &str| facts.nodes.iter().any(|it| it.online && it.name == name);
+    let fencings = guard_rails::fencing_warnings(&without, &with).into_iter();
+    found.extend(
+        fencings.filter(|it| matches!(it, ChangeWarning::Fences { node, .. } if is_online(node))),
+    );
+    Ok(found)
+}
+
 /// Forecasts the effect of applying `steps` to `old`, letting the cluster converge after each step.
 pub fn forecast(
     old: &Element,

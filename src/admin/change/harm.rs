@@ -1,0 +1,206 @@
+//! Finds the services that a change would stop although it does not ask for that. The shell and the
+//! API refuse such a change unless it is forced, or its plan has been confirmed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use systole_protocol::readiness::NodeFault;
+
+use crate::{
+    analysis::{
+        forecast::{ChangeWarning, outages_caused},
+        readiness::summarize_faults,
+    },
+    clock,
+    failure::Failure,
+    terms::{CrmExit, text},
+    xml::Element,
+};
+
+/// The beginning of a refusal's message.
+pub const REFUSAL: &str = "nothing was changed, because the change";
+
+/// Fails if the change of the CIB from `old` to `new` takes a running service down or has a node
+/// fenced. `faults` are what the nodes have found in the changed resources. The caller adds the hint.
+pub fn refuse_harm(old: &Element, new: &Element, faults: &[NodeFault]) -> Result<(), Failure> {
+    let (Some(before), Some(after)) = (old.child("configuration"), new.child("configuration"))
+    else {
+        return Ok(());
+    };
+    if before == after || only_adds_resources(before, after) {
+        return Ok(());
+    }
+    let mut faults = faults.to_vec();
+    faults.retain(|(_, it)| it.kind.prevents_start());
+    let existing: BTreeMap<&str, &Element> = before
+        .descendants()
+        .filter_map(|it| Some((it.id()?, it)))
+        .collect();
+    let mut trial = new.clone();
+    let configuration = trial.child_or_new("configuration");
+    remove_requested_stops(configuration, &existing);
+    let constraints = configuration.child_or_new("constraints");
+    constraints.retain_children(|it| !awaits_outside_input(it, after, &existing));
+    for (at, (node, fault)) in faults.iter().enumerate() {
+        let ban = Element::new("rsc_location").with("id", format!("cannot-start-{at}"));
+        let ban = ban.with("rsc", &fault.subject).with("node", node);
+        constraints.push(ban.with("score", "-INFINITY"));
+    }
+    // A change that cannot be simulated is for the daemon to reject.
+    let outages = outages_caused(old, &trial, &clock::input_at(clock::wall_s()));
+    let describe = |it: &ChangeWarning| match it {
+        ChangeWarning::Nowhere { rsc, .. } if !faults.is_empty() => format!("stops {rsc}"),
+        other => other.to_string(),
+    };
+    let mut harms: Vec<String> = outages.iter().flatten().map(describe).collect();
+    if harms.is_empty() {
+        return Ok(());
+    }
+    harms.extend(summarize_faults(&faults).into_iter().map(|it| it.text));
+    let text = format!("{REFUSAL} {}", harms.join("; "));
+    Err(Failure::new(CrmExit::UNSAFE, text))
+}
+
+/// Whether the change only appends resources that compete for no capacity. A script may make
+/// thousands of these, and a simulation of each would slow it down.
+fn only_adds_resources(old: &Element, new: &Element) -> bool {
+    new.children()
+        .all(|section| match old.child(section.tag()) {
+            Some(former) if section.is("resources") => {
+                let mut resources = section.children();
+                former.children().all(|it| resources.next() == Some(it))
+                    && (resources.flat_map(Element::descendants)).all(|it| !it.is("utilization"))
+            }
+            former => former == Some(section),
+        })
+}
+
+/// Removes the new settings whose purpose is to stop or demote what exists already.
+fn remove_requested_stops(owner: &mut Element, existing: &BTreeMap<&str, &Element>) {
+    let is_new_resource = owner.is("primitive") && !existing.contains_key(owner.id().unwrap_or(""));
+    if is_new_resource {
+        return;
+    }
+    owner.retain_children(|pair| {
+        let is_new = || pair.id().and_then(|id| existing.get(id).copied()) != Some(pair);
+        !(pair.is("nvpair") && requests_stop(pair) && is_new())
+    });
+    for child in owner.children_mut() {
+        remove_requested_stops(child, existing);
+    }
+}
+
+fn requests_stop(pair: &Element) -> bool {
+    let value = pair.get("value").unwrap_or_default();
+    match pair.get("name").unwrap_or_default() {
+        "target-role" => ["Stopped", "Unpromoted", "Slave"]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(value)),
+        "stop-all-resources" | "standby" => text::is_true(Some(value)),
+        "clone-max" | "promoted-max" | "master-max" => text::integer(value) == Some(0),
+        _ => false,
+    }
+}
+
+/// Whether a new constraint depends on what no simulation knows: a ticket that is granted next, or
+/// the attributes and promotion scores of agents that the same change adds.
+fn awaits_outside_input(
+    constraint: &Element,
+    configuration: &Element,
+    existing: &BTreeMap<&str, &Element>,
+) -> bool {
+    let is_new = |it: &Element| it.id().is_some_and(|id| !existing.contains_key(id));
+    if !is_new(constraint) {
+        return false;
+    }
+    let all = configuration.child("resources").into_iter();
+    let new_clones: BTreeSet<&str> = (all.flat_map(Element::children))
+        .filter(|it| it.is("clone") && is_new(it))
+        .filter_map(Element::id)
+        .collect();
+    constraint.descendants().any(|it| match it.tag() {
+        "rsc_ticket" => true,
+        "expression" => !new_clones.is_empty() && it.get("attribute") != Some("#uname"),
+        _ => {
+            let mut values = it.attrs().map(|(_, value)| value);
+            values.any(|it| ["Promoted", "Master", "promote"].contains(&it))
+                && !new_clones.is_empty()
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use systole_protocol::readiness::{Fault, FaultKind};
+
+    use super::*;
+    use crate::analysis::forecast::simulate_until_stable;
+    use crate::cib::Cib;
+    use crate::language::Mode;
+    use crate::ops::configuration::{ConfigSession, add_statements};
+
+    fn changed(root: &Element, text: &str) -> Element {
+        let mut session = ConfigSession::new(Cib::new(root.clone()));
+        add_statements(&mut session.document, text, Mode::Update).unwrap();
+        session.changed()
+    }
+
+    /// Two nodes that run a group of `vip` and `web`.
+    fn running() -> Element {
+        let text = "node 1: n1\nnode 2: n2\nproperty stonith-enabled=false\n\
+                    primitive vip Dummy\nprimitive web Dummy\ngroup shop vip web";
+        let mut root = changed(Cib::empty().root(), text).with("have-quorum", "1");
+        for id in ["1", "2"] {
+            let state = Element::new("node_state").with("id", id);
+            let state = state.with("uname", format!("n{id}")).with("in_ccm", "true");
+            let state = state.with("crmd", "online").with("join", "member");
+            root.child_or_new("status")
+                .push(state.with("expected", "member"));
+        }
+        let run = simulate_until_stable(&root, &clock::input_at(clock::wall_s())).unwrap();
+        assert_eq!(run.ends["web"].len(), 1);
+        run.cib
+    }
+
+    fn refusal(text: &str, failing_nodes: &[&str]) -> Option<String> {
+        let fault = Fault::new(FaultKind::Prerequisite, "vip", "no interface eht0");
+        let faults = failing_nodes
+            .iter()
+            .map(|it| (it.to_string(), fault.clone()));
+        let old = running();
+        let result = refuse_harm(&old, &changed(&old, text), &Vec::from_iter(faults));
+        result.err().map(|it| it.message)
+    }
+
+    #[test]
+    fn a_stop_that_nobody_asked_for_is_refused() {
+        let typo = refusal("primitive vip Dummy params nic=eht0", &["n1", "n2"]).unwrap();
+        assert!(
+            typo.contains("stops web") && typo.contains("eht0"),
+            "{typo}"
+        );
+        for text in [
+            "location l shop rule -inf: not_defined pingd",
+            "property symmetric-cluster=false",
+            "primitive new Dummy meta target-role=Stopped\ngroup shop new vip web",
+        ] {
+            assert!(refusal(text, &[]).is_some(), "{text}");
+        }
+    }
+
+    #[test]
+    fn requested_stops_moves_and_restarts_are_allowed() {
+        assert_eq!(
+            refusal("primitive vip Dummy params nic=eth1", &["n2"]),
+            None
+        );
+        for text in [
+            "primitive vip Dummy meta target-role=Stopped",
+            "property stop-all-resources=true",
+            "location l shop -inf: n1",
+            "rsc_ticket t site: shop",
+            "primitive ping Dummy\nclone pings ping\nlocation l shop rule -inf: not_defined pingd",
+        ] {
+            assert_eq!(refusal(text, &[]), None, "{text}");
+        }
+    }
+}
