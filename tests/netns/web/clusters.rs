@@ -96,7 +96,15 @@ pub(crate) fn two() {
 
     // The cluster in the worst state is listed first, and an unreachable one is not shown as
     // healthy.
-    let nowhere = ["configure", "location", "nowhere", "till", "-inf:", "host2"];
+    let nowhere = [
+        "-F",
+        "configure",
+        "location",
+        "nowhere",
+        "till",
+        "-inf:",
+        "host2",
+    ];
     clusters[1].crm("host2", &nowhere).unwrap();
     anna.reads("h1", &["1 of 2 clusters needs immediate attention."]);
     let first = "return document.querySelector('#clusters tbody tr').innerText";
