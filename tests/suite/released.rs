@@ -41,8 +41,11 @@ pub(crate) fn unpack_last_release(to: &Path) -> bool {
     let Some(packed) = built.or_else(|| crate::fixtures::shared(LAST_RELEASE)) else {
         return false;
     };
-    let program = Command::new("xz").arg("-dc").arg(packed).output();
-    std::fs::write(to, program.expect("xz is installed").stdout).expect("written");
+    // Another test's fork would inherit a descriptor of this process, and make the file busy.
+    let mut unpack = Command::new("sh");
+    unpack.args(["-c", r#"xz -dc "$0" > "$1""#]);
+    let status = unpack.arg(packed).arg(to).status();
+    assert!(status.expect("sh starts").success(), "xz failed");
     let mode = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(to, mode).expect("chmod succeeds");
     true
