@@ -181,8 +181,21 @@ fn may_have_run(cib: &Cib, resource: &str) -> bool {
         .status()
         .into_iter()
         .flat_map(|it| it.children_named("node_state"));
+    // A restart in place overwrites the successful results, but not the monitor's fail count.
+    let is_monitor_failure = |name: &str| {
+        let counted = name
+            .strip_prefix("fail-count-")
+            .and_then(|it| it.split_once("#monitor_"));
+        counted.is_some_and(|(id, interval)| base(id) == base(resource) && interval != "0")
+    };
+    let all = cib.status().into_iter().flat_map(Element::children);
+    let sets = all.filter_map(|it| it.child("transient_attributes"));
+    let mut names = sets
+        .flat_map(Element::descendants)
+        .filter_map(|it| it.get("name"));
     successes(cib, resource).next().is_some()
         || histories(cib).any(was_stopped)
+        || names.any(is_monitor_failure)
         || states.any(|it| !NodeState::read(it).is_active())
 }
 

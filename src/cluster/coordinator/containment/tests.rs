@@ -122,6 +122,23 @@ impl World {
 }
 
 #[test]
+fn failed_restart_of_a_service_that_has_run_is_fenced() {
+    for (count, expected) in [
+        ("a#start_0", "configuration h1"),
+        ("a#monitor_10000", "fence h1"),
+    ] {
+        let mut w = World::new(3, "");
+        let pair = Element::new("nvpair").with("name", format!("fail-count-{count}"));
+        let attributes = w.state(1).child_or_new("transient_attributes");
+        attributes
+            .child_or_new("instance_attributes")
+            .push(pair.with("value", "1"));
+        w.result(1, "a", "start", 1);
+        assert_eq!(w.result(1, "a", "stop", 1), expected);
+    }
+}
+
+#[test]
 fn rejected_configuration_blocks_until_it_changes() {
     for (task, rc) in [("monitor", 6), ("start", 6), ("start", 2)] {
         let mut w = World::new(3, "");
