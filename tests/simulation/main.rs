@@ -38,15 +38,26 @@ fn script_for(bug: Bug) -> Option<PathBuf> {
     Some(scripts.join(format!("{bug:?}.txt"))).filter(|path| path.exists())
 }
 
-/// Asserts that a bug's script passes, and that it fails with the bug in one of its timings.
+/// Replays a fault script with one of its timings, and returns the exit code.
 #[allow(clippy::disallowed_methods, reason = "it runs the program under test")]
+fn replay(script: &Path, timing: u32, more: &[&str]) -> Option<i32> {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_systole"));
+    command.args(["lab", "sim", "--seeds", "1", "--from", &timing.to_string()]);
+    let status = command.arg("--script").arg(script).args(more).status();
+    status.expect("the program runs").code()
+}
+
+#[test]
+fn scripts_of_fixed_faults_pass() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/regressions");
+    for script in std::fs::read_dir(dir).unwrap().map(|it| it.unwrap().path()) {
+        assert_eq!(replay(&script, 1, &[]), Some(0), "{}", script.display());
+    }
+}
+
+/// Asserts that a bug's script passes, and that it fails with the bug in one of its timings.
 fn check_script(bug: Bug, script: &Path) {
-    let replay = |timing: u32, more: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_systole"));
-        command.args(["lab", "sim", "--seeds", "1", "--from", &timing.to_string()]);
-        let status = command.arg("--script").arg(script).args(more).status();
-        status.expect("the program runs").code()
-    };
+    let replay = |timing: u32, more: &[&str]| replay(script, timing, more);
     let name = format!("{bug:?}");
     let timing = (1..=40).find(|timing| replay(*timing, &["--bug", &name]) == Some(1));
     let timing = timing.unwrap_or_else(|| panic!("its script no longer provokes {name}"));

@@ -407,23 +407,22 @@ impl Inner {
             return Err(Error::Refused(format!("node {to} is not responding")));
         }
         let (term, mut metrics) = (metrics.current_term, self.core().metrics());
-        let mut done = false;
+        let mut elected = None;
         for limit_ms in [TRANSFER_TIMEOUT_MS, SLOW_ELECTION_MS] {
+            // This node may win that election itself.
             let wait = metrics.wait_for(|now| {
-                now.state != ServerState::Leader
-                    && now.current_leader.is_some_and(|id| id != self.me)
+                (now.current_leader).is_some_and(|id| id != self.me || now.current_term > term)
             });
-            done = matches!(
-                timeout(Duration::from_millis(limit_ms), wait).await,
-                Ok(Ok(_))
-            );
+            if let Ok(Ok(now)) = timeout(Duration::from_millis(limit_ms), wait).await {
+                elected = now.current_leader;
+            }
             // Wait longer only for an election that has begun.
-            if done || self.log.highest_term().load(Ordering::SeqCst) <= term {
+            if elected.is_some() || self.log.highest_term().load(Ordering::SeqCst) <= term {
                 break;
             }
         }
         self.resigned_until.store(0, Ordering::Relaxed);
-        if done {
+        if elected.is_some_and(|id| id != self.me) {
             Ok(())
         } else {
             Err(Error::Refused(format!(
