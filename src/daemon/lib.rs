@@ -32,6 +32,7 @@ mod housekeeping;
 mod identity_switch;
 mod incidents;
 mod join_check;
+mod known_members;
 mod log;
 mod managed_units;
 mod names;

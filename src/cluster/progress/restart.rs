@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use super::driver::{REPORT_LIFETIME_MS, TEST_TIMEOUT};
 use crate::clock::Mono;
 use crate::presence;
-use crate::raft::{Raft, STALLED_DISK_MS, TwoNodePhase};
+use crate::raft::{Error, Raft, STALLED_DISK_MS, TwoNodePhase};
 
 /// Interval between two tests of a connection, which may be in the middle of reconnecting.
 const RETEST_INTERVAL: Duration = Duration::from_millis(500);
@@ -30,11 +30,14 @@ pub async fn check_restart(
     }
     let node = raft.clone();
     let files = spawn_blocking(move || {
-        node.check_store_files().map_err(|e| e.to_string())?;
-        check_other_files()
+        let damage = match node.check_store_files() {
+            Err(damage @ Error::Damaged { .. }) => Some(damage.to_string()),
+            checked => checked.map(|()| None).map_err(|e| e.to_string())?,
+        };
+        check_other_files().map(|()| damage)
     });
     let checked = timeout(TEST_TIMEOUT, files).await.map_err(|_| stalled())?;
-    checked.map_err(|e| e.to_string())??;
+    let damage = checked.map_err(|e| e.to_string())??;
     // A restart would delay the fencing, and nothing would be monitored until it succeeds.
     let has_lost_peer = raft.two_node().is_some_and(|it| match it.phase {
         TwoNodePhase::Together => it.silent_ms >= REPORT_LIFETIME_MS,
@@ -45,13 +48,20 @@ pub async fn check_restart(
     }
     let state = raft.local();
     let voters = || state.members.values().filter(|it| it.role.votes());
-    let own_vote = voters().filter(|it| it.id == raft.node()).count();
+    // The next daemon rebuilds a damaged store, if the others commit without it.
+    let own_vote = voters().filter(|it| it.id == raft.node() && damage.is_none());
+    let own_vote = own_vote.count();
     let mut missing_votes = voters().count() / 2 + 1 - own_vote;
     let heard = voters().filter(|it| it.id != raft.node()).filter_map(|it| {
         let report = presence.progress().of_peer(it.id)?;
         (Mono::now().since(report.heard_at) < REPORT_LIFETIME_MS).then_some((it, report.progress))
     });
     let heard: Vec<_> = heard.collect();
+    if let Some(damage) = damage
+        && (heard.len() < missing_votes || !raft.can_be_repaired().await)
+    {
+        return Err(damage);
+    }
     // No majority is left that could give this node up.
     if heard.len() < missing_votes {
         return Ok(());

@@ -41,6 +41,7 @@ mod progress_checks;
 mod quorum_override;
 mod reads;
 mod records;
+mod repair;
 mod replica;
 mod runtime;
 #[cfg(any(debug_assertions, feature = "simulation"))]

@@ -17,9 +17,9 @@ impl Inner {
     /// With `call_back`, the peer's connection to this node must pass the same test.
     pub(super) async fn test_connection(&self, peer: NodeId, call_back: bool) -> bool {
         let request = Fetch {
-            from: None,
             padding: vec![0; TEST_MESSAGE_BYTES],
             call_back,
+            ..Fetch::default()
         };
         (self.send_fetch(peer, &request).await).is_some_and(|it| !it.call_back_failed)
     }

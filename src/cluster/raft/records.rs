@@ -354,7 +354,10 @@ const REDB_FORMAT_VERSION: u8 = 3;
 /// therefore reported only if both copies in the file header agree.
 fn unsupported_redb_version(path: &Path) -> Option<u8> {
     const OFFSETS: [u64; 2] = [64, 192];
-    let file = File::open(path).ok()?;
+    let (file, mut magic) = (File::open(path).ok()?, [0; 4]);
+    file.read_exact_at(&mut magic, 0)
+        .ok()
+        .filter(|()| magic == *b"redb")?;
     let [first, second] = OFFSETS.map(|offset| {
         let mut byte = [0];
         file.read_exact_at(&mut byte, offset).ok().map(|()| byte[0])

@@ -148,7 +148,7 @@ impl Inner {
     }
 
     /// Responds to a [`Fetch`].
-    pub(super) async fn serve_fetch(&self, peer: NodeId, request: &[u8]) -> Vec<u8> {
+    pub(super) async fn serve_fetch(self: &Arc<Self>, peer: NodeId, request: &[u8]) -> Vec<u8> {
         let request = Fetch::decode(request).unwrap_or_default();
         let call_back_failed = request.call_back && !self.test_connection(peer, false).await;
         let leadership = *self.leadership.borrow();
@@ -161,6 +161,9 @@ impl Inner {
             call_back_failed,
             ..Fetched::default()
         };
+        if request.wants_image {
+            fetched.image = self.build_image().await.unwrap_or_default();
+        }
         let applied = self.machine.applied_index();
         let from = request.from.filter(|from| Some(*from) < applied);
         if let Some((from, applied)) = from

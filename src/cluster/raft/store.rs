@@ -274,7 +274,7 @@ impl Store {
         open_tail(path.parent().unwrap_or(path))?;
         let db = self.inner.db.lock().expect("no panic while held").clone();
         db.map_or(Ok(()), |db| super::store_check::verify(&db, path))
-            .map_err(|why| disk_error("reopen", path, &why))
+            .map_err(|why| corruption_error(path, "its structure", &why))
     }
 
     /// Queues a write. `done` is called once it is durable, in submission order.

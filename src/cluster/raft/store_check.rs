@@ -25,9 +25,7 @@ pub(super) fn verify(db: &Database, path: &Path) -> Result<(), String> {
     // redb panics on some kinds of damage.
     let result =
         catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|_| Err("invalid page".into()));
-    result.map_err(|why| {
-        format!("it is damaged ({why}); move the services away, then run `systole join --rejoin`")
-    })
+    result.map_err(|why| why.to_string())
 }
 
 #[cfg(test)]

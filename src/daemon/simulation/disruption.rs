@@ -6,7 +6,6 @@ mod state;
 pub(super) use self::state::Burst;
 use super::guard::{KEEPALIVE_INTERVAL_MS, MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
 use super::node::{LEASE_TIMING, Standing};
-use super::remote::CONNECTION_LOSS_TIMEOUT_MS;
 use super::workload::ServiceKind;
 use super::world::World;
 use crate::clock::input_at;
@@ -68,12 +67,8 @@ impl World {
             } else {
                 let (since, last) = burst.interruptions.entry(n).or_insert((now, now));
                 *last = now;
-                // The timeout of a remote node's connection does not follow the loss timeout.
-                let limit_ms = match node.is_remote() {
-                    true => tolerated_ms.min(CONNECTION_LOSS_TIMEOUT_MS - LOSS_TIMEOUT_MARGIN_MS),
-                    false if self.faults.without_shared_disk.contains_key(&n) => {
-                        tolerated_ms.min(DISKLESS_RESET_MS - LOSS_TIMEOUT_MARGIN_MS)
-                    }
+                let limit_ms = match self.faults.without_shared_disk.contains_key(&n) {
+                    true => tolerated_ms.min(DISKLESS_RESET_MS - LOSS_TIMEOUT_MARGIN_MS),
                     false => tolerated_ms,
                 };
                 if now - *since >= limit_ms {

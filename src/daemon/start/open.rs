@@ -12,7 +12,7 @@ use crate::clock::wall_s;
 use crate::guard::{self, Journal};
 use crate::raft::{self, ChangeStream, MemberRole, Raft};
 use crate::rpc::{self, NodeConfig, Paths, Peers, Profile};
-use crate::{duplicate, identity_switch, presence, runtime};
+use crate::{duplicate, identity_switch, known_members, presence, runtime};
 
 /// A node whose store is open.
 pub(super) struct OpenNode {
@@ -51,7 +51,9 @@ impl OpenNode {
             timing: timing.raft,
             ..rpc::raft_config(&config, &paths)
         };
-        let raft = Raft::start(raft_config, Arc::new(peers.clone())).await?;
+        let (transport, members) = (Arc::new(peers.clone()), known_members::read(&paths));
+        let raft = Raft::start_or_repair(raft_config, transport, &members).await?;
+        tokio::spawn(known_members::run_loop(raft.clone(), paths.clone()));
         let has_journal = || runtime::guard_dir(&paths).is_some_and(|it| Journal::exists(&it));
         let startup = presence::Startup {
             boot: runtime::boot_id(),

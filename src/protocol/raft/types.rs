@@ -210,8 +210,9 @@ pub enum Error {
     },
     /// Data on disk is corrupt.
     #[error(
-        "{path}: {record} is damaged ({detail}); remove this node from the cluster, \
-         move its data directory aside and join again"
+        "{path}: {record} is damaged ({detail}); it is repaired once the other nodes have quorum \
+         without this one. Otherwise remove this node from the cluster, move its data directory \
+         aside and join again"
     )]
     Damaged {
         /// The file.

@@ -221,7 +221,18 @@ impl Cluster {
             from: id,
             network: Arc::clone(&self.network),
         };
-        let raft = Raft::start(config, Arc::new(transport)).await?;
+        let peer = self
+            .network
+            .nodes
+            .lock()
+            .expect("lock not poisoned")
+            .values()
+            .next()
+            .cloned();
+        let members = peer
+            .map(|it| it.local().members.clone())
+            .unwrap_or_default();
+        let raft = Raft::start_or_repair(config, Arc::new(transport), &members).await?;
         self.network
             .nodes
             .lock()

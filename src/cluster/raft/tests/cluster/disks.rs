@@ -287,3 +287,26 @@ async fn a_few_large_entries_are_compacted_and_a_snapshot_can_be_requested() {
     let node = cluster.start(NodeId(1)).await;
     assert_eq!(value(&node, "option"), Some("last".into()));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_store_is_rebuilt_only_by_a_majority_of_the_others() {
+    let cluster = Cluster::with_three_voters().await;
+    let damaged = cluster.wait_leader().await;
+    let other = NodeId(damaged.0 % 3 + 1);
+    let written = cluster.node(damaged).propose(set("kept", "1")).await;
+    assert!(done(&written.expect("written")));
+    cluster.kill(damaged).await;
+    cluster.kill(other).await;
+    let file = cluster.dirs[&damaged].path().join("raft.redb");
+    std::fs::write(&file, vec![7; 1 << 20]).expect("writable");
+    let alone = cluster.try_start(damaged).await;
+    assert!(matches!(alone, Err(Error::Damaged { .. })));
+
+    cluster.start(other).await;
+    let back = cluster.start(damaged).await;
+    assert_eq!(value(&back, "kept"), Some("1".into()));
+    // It votes again: the write needs it.
+    cluster.kill(other).await;
+    let written = back.propose(set("new", "1")).await;
+    assert!(done(&written.expect("written")));
+}
