@@ -110,15 +110,6 @@ impl<'a> History<'a> {
         matches!(self.result("_last_failure_0"), Some(("stop", _)))
     }
 
-    fn could_not_run_stop(self) -> bool {
-        let stops = self
-            .ops
-            .children()
-            .filter(|it| it.get("operation") == Some("stop"));
-        let mut reasons = stops.filter_map(|it| it.get("exit-reason"));
-        reasons.any(|it| it.starts_with(systole_protocol::executor::NOT_RUN_PREFIX))
-    }
-
     fn entry(self, tag: &str) -> Element {
         let entry = Element::new(tag).with("resource", self.resource);
         entry.with("node-id", self.node_id).with("node", self.node)
@@ -314,8 +305,6 @@ impl<'a> Decision<'a> {
             let earlier = self.entries.iter().find(is_own);
             if has(&self.entries, "rejected", history) {
                 blocked.push((history, Reason::Configuration));
-            } else if history.could_not_run_stop() {
-                blocked.push((history, Reason::NotRun));
             } else if earlier.is_some_and(|it| !history.is_named_by(it) || !is_unfenced(cib, it)) {
                 blocked.push((history, Reason::Repeated));
             } else if votes.depends_on(cib, history.node_id, &fenced) {

@@ -136,10 +136,12 @@ impl Handle {
     pub fn inherit_resources(
         &self,
         running: BTreeMap<RscId, (AgentName, Vec<(String, String)>)>,
+        stopped: BTreeSet<RscId>,
         operation_params: BTreeSet<String>,
     ) {
         *self.inherited.lock().expect("lock is not poisoned") = Some(InheritedResources {
             running,
+            stopped,
             operation_params,
             ..InheritedResources::default()
         });

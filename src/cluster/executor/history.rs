@@ -74,6 +74,11 @@ fn misses(monitor: &OperationCommand, stop: &Invocation) -> bool {
     stop.agent != monitor.agent || monitor.recurring() && stop.params.iter().any(has_changed)
 }
 
+/// Whether the agent is missing or could not be run.
+fn found_no_agent(outcome: &Outcome) -> bool {
+    outcome.status == ExecStatus::NotInstalled || outcome.is_not_run()
+}
+
 impl CachedResourceHistory {
     /// Records a finished agent run. A later stop gets the same parameters.
     pub(super) fn record_run(&mut self, command: &OperationCommand, outcome: &Outcome) {
@@ -86,7 +91,7 @@ impl CachedResourceHistory {
         let is_running =
             outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
         if command.op.task == Verb::Start || is_running {
-            self.had_no_agent = outcome.status == ExecStatus::NotInstalled;
+            self.had_no_agent = found_no_agent(outcome);
         }
         if updates_params && is_running {
             self.params = Some(without_meta_attributes(&command.params));
@@ -175,9 +180,7 @@ impl CachedResourceHistory {
 
     /// Whether this is a stop that failed only because the agent is still missing.
     pub(super) fn is_needless_stop(&self, command: &OperationCommand, outcome: &Outcome) -> bool {
-        self.had_no_agent
-            && command.op.task == Verb::Stop
-            && outcome.status == ExecStatus::NotInstalled
+        self.had_no_agent && command.op.task == Verb::Stop && found_no_agent(outcome)
     }
 
     /// Returns the next invocation that takes the resource down, if it may be running.

@@ -747,6 +747,7 @@ impl Machine {
             .resources
             .get_mut(&id)
             .expect("the entry was just looked up");
+        outcome = self.inherited.excuse_probe(&running.op.command, outcome);
         if !running.dropped && self.inherited.finish(&mut running.op, &outcome) {
             return rsc.queue.push_front(running.op);
         }
@@ -762,6 +763,15 @@ impl Machine {
                 self.resources.remove(&id);
             }
             return;
+        }
+        let is_query_or_stop = matches!(command.op.task, Verb::Monitor | Verb::Stop);
+        if outcome.is_not_run() && is_query_or_stop && !command.recurring() {
+            // A failure would stop the resource everywhere, or fence this node. The coordinator
+            // repeats the command instead.
+            effects.push(withdrawal_report(command.op.clone(), command.key.clone()));
+            let why = format!("{}: {}", command.op, outcome.reason.unwrap_or_default());
+            let key = command.key;
+            return effects.push(Effect::Report(Box::new(Report::NotDone { key, why })));
         }
         let grace_ms = self.carrier_grace.of(&id);
         if (rsc.recurring.get_mut(&command.op)).is_some_and(|it| {

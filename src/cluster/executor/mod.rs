@@ -23,7 +23,9 @@ mod call_ids;
 pub mod driver;
 
 use systole_protocol::executor::agent_output;
-pub use systole_protocol::executor::{FAILURE_OUTPUT_QUERY, FailureOutput, RunOutput, agent};
+pub use systole_protocol::executor::{
+    FAILURE_OUTPUT_QUERY, FailureOutput, RunOutput, agent, run_masked,
+};
 
 pub use machine::{Machine, Now};
 pub use output_store::AgentOutputStore;

@@ -1,10 +1,12 @@
 //! Tells the executor with which parameters the previous daemon left resources running.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Router;
 use crate::cib::Cib;
+use crate::coordinator::state_of;
 use crate::guard::Journal;
+use crate::terms::{NodeId, RscId};
 use crate::xml::Element;
 
 impl Router {
@@ -15,11 +17,35 @@ impl Router {
             .lease_file
             .as_deref()
             .and_then(|file| file.parent());
-        let calls = dir.and_then(Journal::stop_calls).unwrap_or_default();
-        let running = calls.into_iter().map(|it| (it.rsc, (it.agent, it.params)));
-        let names = operation_parameter_names(&self.raft.local().cib);
-        self.executor.inherit_resources(running.collect(), names);
+        let (calls, cib) = (dir.and_then(Journal::stop_calls), &self.raft.local().cib);
+        // Only a guard of this boot shows that nothing was started since the history was written.
+        let mut stopped = match calls {
+            Some(_) => stopped_resources(cib, self.me),
+            None => BTreeSet::new(),
+        };
+        let calls = calls.into_iter().flatten();
+        let running: BTreeMap<_, _> = calls.map(|it| (it.rsc, (it.agent, it.params))).collect();
+        stopped.retain(|it| !running.contains_key(it));
+        self.executor
+            .inherit_resources(running, stopped, operation_parameter_names(cib));
     }
+}
+
+/// Returns the resources whose last operation on this node has found or left them stopped.
+fn stopped_resources(cib: &Cib, me: NodeId) -> BTreeSet<RscId> {
+    let histories = state_of(cib, me).and_then(|it| it.descend(&["lrm", "lrm_resources"]));
+    let is_stopped = |history: &&Element| {
+        let mut results = history
+            .children()
+            .map(|it| it.get("operation").zip(it.get("rc-code")));
+        history.has_children()
+            && results.all(|it| matches!(it, Some(("stop", "0") | ("monitor", "7"))))
+    };
+    let stopped = histories
+        .into_iter()
+        .flat_map(Element::children)
+        .filter(is_stopped);
+    stopped.filter_map(Element::id).map(RscId::from).collect()
 }
 
 /// Returns the names of the parameters that any `<op>` or `<op_defaults>` sets.

@@ -10,8 +10,6 @@ pub const RECORD_TAG: &str = "containment";
 pub enum Reason {
     /// The resource failed before it ever ran.
     Configuration,
-    /// The agent could not be run, which says nothing about the resource.
-    NotRun,
     /// The other voters are no majority.
     Quorum,
     /// The resource has had a node fenced, and has not run since.
@@ -19,18 +17,12 @@ pub enum Reason {
 }
 
 impl Reason {
-    const ALL: [Self; 4] = [
-        Self::Configuration,
-        Self::NotRun,
-        Self::Quorum,
-        Self::Repeated,
-    ];
+    const ALL: [Self; 3] = [Self::Configuration, Self::Quorum, Self::Repeated];
 
     /// Returns the name in the record.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Configuration => "configuration",
-            Self::NotRun => "not-run",
             Self::Quorum => "quorum",
             Self::Repeated => "repeated",
         }
@@ -63,7 +55,6 @@ impl<'a> Block<'a> {
     pub fn cause(&self) -> String {
         let why = match self.reason {
             Reason::Configuration => "the agent rejects the configuration, and it never ran there",
-            Reason::NotRun => "its agent could not be run there",
             Reason::Quorum => "the cluster would lose quorum",
             Reason::Repeated => "it has had a node fenced already, and has not run since",
         };
@@ -80,9 +71,6 @@ impl<'a> Block<'a> {
             format!("stop {resource} on {node} by hand and run `crm resource refresh {resource}`");
         match self.reason {
             Reason::Configuration => format!("correct or delete {resource}"),
-            Reason::NotRun => {
-                format!("repair the agent, then run `crm resource refresh {resource}`")
-            }
             Reason::Quorum => {
                 format!("{by_hand}; otherwise {node} is fenced once quorum allows it")
             }

@@ -75,7 +75,7 @@ pub struct Outcome {
 }
 
 /// Begins the exit reason of an operation whose agent could not be run.
-pub const NOT_RUN_PREFIX: &str = "could not run the agent: ";
+const NOT_RUN_PREFIX: &str = "could not run the agent: ";
 
 impl Outcome {
     /// Returns the outcome of an agent that is installed, but could not be run.

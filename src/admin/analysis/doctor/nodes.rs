@@ -281,7 +281,8 @@ pub(super) fn check_node_report(node: &NodeHealthReport, now_s: i64) -> Vec<Find
                 "actions on {name} are repeating without effect: {}",
                 node.in_vain.join(", ")
             ),
-            "An agent reports an incorrect state, or the resource's history is corrupt.",
+            "An agent cannot be run or reports an incorrect state, or the resource's history is \
+             corrupt. The log of this node has the cause.",
             "crm resource refresh RESOURCE".into(),
         ));
     }

@@ -76,7 +76,7 @@ impl RepeatTracker {
 
     /// Returns the actions that keep repeating without effect.
     pub(super) fn repeating_actions(&self) -> &[String] {
-        if self.count < REPEATS_BEFORE_BACKOFF {
+        if self.count < REPEATS_BEFORE_BACKOFF && !self.is_pausing() {
             return &[];
         }
         &self.actions

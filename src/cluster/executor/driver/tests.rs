@@ -144,6 +144,24 @@ impl Fixture {
         (execution.status, execution.rc.0, execution.exit_reason)
     }
 
+    /// Returns why a stop is not carried out.
+    async fn stop_not_done(&mut self, agent: &str) -> String {
+        self.send_command(agent, &format!("{agent}_stop_0"), 5000)
+            .await;
+        loop {
+            let out = tokio::time::timeout(Duration::from_secs(20), self.out.recv()).await;
+            let Some(ExecutorOutput::Reports(reports)) = out.expect("a report in time") else {
+                continue;
+            };
+            for report in reports {
+                assert!(!matches!(report, Report::Result(_)), "{report:?}");
+                if let Report::NotDone { why, .. } = report {
+                    return why;
+                }
+            }
+        }
+    }
+
     async fn stop(&mut self, agent: &str, timeout_ms: u64) -> (ExecStatus, i32, String) {
         self.send_command(agent, "r_stop_0", timeout_ms).await;
         let execution = self.result().await;
@@ -280,13 +298,9 @@ async fn reports_agents_that_cannot_be_run() {
         "could not run the agent: {}: Permission denied",
         path("noexec")
     );
-    assert_eq!(
-        fixture.stop_new("noexec", 5000).await,
-        (ExecStatus::Error, 4, denied)
-    );
+    assert!(fixture.stop_not_done("noexec").await.ends_with(&denied));
     fixture.agent("everybodys", "#!/bin/sh\n", 0o777);
-    let (_, rc, reason) = fixture.stop_new("everybodys", 5000).await;
-    assert_eq!(rc, 4);
+    let reason = fixture.stop_not_done("everybodys").await;
     assert!(reason.ends_with("fix it with chmod o-w"), "{reason}");
     let (_, rc, reason) = fixture.stop_new("../../../bin/true", 5000).await;
     assert!(

@@ -10,6 +10,7 @@
 
 use super::*;
 use crate::executor::history::is_meta;
+use crate::terms::{ExecStatus, OcfExit};
 
 /// The resources that an earlier daemon left running.
 #[derive(Debug, Default)]
@@ -21,6 +22,8 @@ pub(in crate::executor) struct InheritedResources {
     pub(in crate::executor) operation_params: BTreeSet<String>,
     /// Like `running`, for resources whose history was cleaned up.
     pub(in crate::executor) cleaned: BTreeMap<RscId, Definition>,
+    /// The resources that the earlier daemon knew to be stopped, and that have had no operation since.
+    pub(in crate::executor) stopped: BTreeSet<RscId>,
 }
 
 /// An agent and its parameters.
@@ -64,7 +67,21 @@ impl InheritedResources {
         }
     }
 
+    /// Returns the outcome to report. A failed probe of a resource that was known to be stopped would
+    /// make it count as active twice, so that a mere reload restarted it on its healthy node.
+    pub(super) fn excuse_probe(&self, command: &OperationCommand, outcome: Outcome) -> Outcome {
+        let is_probe = command.op.task == Verb::Monitor && !command.recurring();
+        let says_nothing = outcome.is_not_run()
+            || outcome.status == ExecStatus::TimedOut
+            || outcome.status == ExecStatus::Done && outcome.rc == OcfExit::ERROR;
+        match is_probe && says_nothing && self.stopped.contains(&command.op.rsc) {
+            true => Outcome::done(OcfExit::NOT_RUNNING.0),
+            false => outcome,
+        }
+    }
+
     fn take(&mut self, rsc: &RscId) -> Option<Definition> {
+        self.stopped.remove(rsc);
         self.running.remove(rsc).or(self.cleaned.remove(rsc))
     }
 
