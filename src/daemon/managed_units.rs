@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use tokio::sync::watch;
+
 use crate::cib::{Cib, Command, config::constraint};
 use crate::executor::agent::AgentEnvironment;
 use crate::executor::agent::systemd::{self, boot_gate, inspection};
@@ -25,7 +27,36 @@ struct Units {
     exclusive: BTreeSet<String>,
 }
 
+/// Returns the units that only the cluster may start on this node.
+pub(crate) fn exclusive_units(cib: &Cib, node: &str) -> BTreeSet<String> {
+    units_of(cib, node).exclusive
+}
+
+/// Gates each set of units that is sent. Only the system's own daemon, `is_system`, writes to `/etc`.
+pub(crate) fn spawn_gate(
+    agent_env: AgentEnvironment,
+    is_system: bool,
+) -> watch::Sender<BTreeSet<String>> {
+    let (sender, mut sets) = watch::channel(BTreeSet::new());
+    if is_system && agent_env.units.is_dir() {
+        tokio::spawn(async move {
+            while sets.changed().await.is_ok() {
+                let units = sets.borrow_and_update().clone();
+                if let Err(e) = boot_gate::set_gated(&agent_env, &units).await {
+                    tracing::warn!(
+                        "failed to update the drop-ins of managed units, so one may start at boot: {e}"
+                    );
+                }
+            }
+        });
+    }
+    sender
+}
+
 fn units_of(cib: &Cib, node: &str) -> Units {
+    if !has_units(cib) {
+        return Units::default();
+    }
     let mut root = cib.root().clone();
     root.child_or_new("status").retain_children(|_| false);
     let facts = facts::read(&root, &clock::input_at(clock::wall_s()));
@@ -64,7 +95,7 @@ fn units_of(cib: &Cib, node: &str) -> Units {
     units
 }
 
-/// Runs for as long as the daemon does. Only the system's own daemon, `is_system`, writes to `/etc`.
+/// Runs for as long as the daemon does.
 pub(super) async fn run_loop(raft: Raft, me: NodeId, agent_env: AgentEnvironment, is_system: bool) {
     if !agent_env.units.is_dir() {
         return;
@@ -73,20 +104,13 @@ pub(super) async fn run_loop(raft: Raft, me: NodeId, agent_env: AgentEnvironment
     while raft.barrier().await.is_err() {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    let mut states = raft.watch();
+    let (mut states, gate) = (raft.watch(), spawn_gate(agent_env.clone(), is_system));
     loop {
         let cib = states.borrow_and_update().cib.clone();
         let (input, node) = (cib.clone(), agent_env.node.clone());
-        let read = tokio::task::spawn_blocking(move || match has_units(&input) {
-            true => units_of(&input, node.as_str()),
-            false => Units::default(),
-        });
+        let read = tokio::task::spawn_blocking(move || units_of(&input, node.as_str()));
         let Ok(units) = read.await else { return };
-        if is_system && let Err(e) = boot_gate::set_gated(&agent_env, &units.exclusive).await {
-            tracing::warn!(
-                "failed to update the drop-ins of managed units, so one may start at boot: {e}"
-            );
-        }
+        gate.send_replace(units.exclusive);
         let timeouts = read_timeouts(&agent_env, &units.kinds).await;
         if let Some(timeouts) =
             timeouts.filter(|it| recorded(&cib, me).is_some_and(|old| old != it))

@@ -15,7 +15,7 @@ use crate::cib::Cib;
 use crate::cib::config::options;
 
 /// The loss timeout if `node-loss-timeout` is unset and the timing profile is not `fast`.
-const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
+pub const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
 
 /// Maximum length of a run lease. It is part of the lease protocol, so no release may change it.
 pub const LONGEST_RUN_LEASE_MS: u64 = 601_000;

@@ -433,8 +433,16 @@ fn short_interruption_causes_no_fencing() {
         stage.lab.heal(REMOTE).unwrap();
         std::thread::sleep(Duration::from_secs(8));
         stage.assert_never_fenced();
-        assert!(stage.lab.is_on(REMOTE));
+
+        // A raised timeout applies to the existing connection.
+        stage.crm("configure property node-loss-timeout=20s");
+        std::thread::sleep(Duration::from_secs(3));
+        stage.lab.cut(REMOTE).unwrap();
+        std::thread::sleep(Duration::from_secs(12));
+        stage.lab.heal(REMOTE).unwrap();
         stage.recovers("d", REMOTE);
+        stage.assert_never_fenced();
+        assert!(stage.lab.is_on(REMOTE));
     });
 }
 

@@ -53,8 +53,9 @@ pub use rejoin::{
     MembershipReport, copy_settings, has_joined_with, init_successor, query_membership,
 };
 pub use remote::{
-    CommandStamp, FromRemote, Incoming, REMOTE_PORT, RemoteCertificateInfo, RemoteChannel,
-    RemoteKeys, ToRemote, call_remote, serve_remote,
+    CommandStamp, FromRemote, Incoming, REMOTE_PING_INTERVAL, REMOTE_PORT, RemoteCertificateInfo,
+    RemoteChannel, RemoteKeys, RemoteSettings, SilenceLimit, ToRemote, call_remote,
+    remote_silence_limit_ms, serve_remote,
 };
 pub use remote_enrollment::enrol;
 pub use server::serve as serve_peers;

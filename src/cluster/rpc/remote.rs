@@ -2,6 +2,7 @@
 //! member certificate, and the remote node presents a certificate that contains its node name. Both
 //! then send an ordered stream of typed messages until either side disconnects.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -10,8 +11,10 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt as _};
 use rustls::ServerConfig;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use systole_protocol::presence::DEFAULT_LOSS_TIMEOUT_MS;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsAcceptor;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Server;
@@ -33,12 +36,54 @@ use crate::terms::{CrmExit, NodeId, NodeName, Term};
 pub const REMOTE_PORT: u16 = 3121;
 /// Capacity of the message queues. A sender blocks when its queue is full.
 const MESSAGE_QUEUE_CAPACITY: usize = 256;
-/// The keepalive interval of an idle connection.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1500);
-/// Time after which an unresponsive connection counts as lost. Losing the connection causes the
-/// remote node to be fenced, so the timeout must outlast a network interruption of 4 s. TCP's
-/// retransmission backoff stretches that interruption to about 6.5 s.
-const CONNECTION_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
+/// Interval between the member's pings, which let both ends notice silence.
+pub const REMOTE_PING_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after which the transport gives a connection up, whatever its [`SilenceLimit`] is.
+const TRANSPORT_TIMEOUT: Duration = Duration::from_secs(1_200);
+
+/// Returns the time after which a silent connection counts as lost, which gets the remote node
+/// fenced. It must outlast the interruptions that members tolerate, and TCP's retransmission backoff
+/// can double those.
+pub fn remote_silence_limit_ms(loss_timeout_ms: u64) -> u64 {
+    (loss_timeout_ms.max(DEFAULT_LOSS_TIMEOUT_MS) - 1_000) * 2
+}
+
+/// How long one end of a connection waits for the next message. Clones share it.
+#[derive(Debug, Clone)]
+pub struct SilenceLimit(watch::Sender<Duration>);
+
+impl SilenceLimit {
+    /// Changes the limit, also for the current wait.
+    pub fn set_ms(&self, ms: u64) {
+        self.0.send_replace(Duration::from_millis(ms));
+    }
+
+    /// Returns once the limit has passed since the call.
+    async fn elapse(&self) {
+        let (began, mut limits) = (Instant::now(), self.0.subscribe());
+        loop {
+            let deadline = began + *limits.borrow_and_update();
+            if timeout_at(deadline, limits.changed()).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+impl Default for SilenceLimit {
+    fn default() -> Self {
+        Self(watch::Sender::new(TRANSPORT_TIMEOUT))
+    }
+}
+
+/// What a remote node needs to know of the configuration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoteSettings {
+    /// See [`remote_silence_limit_ms`].
+    pub silence_limit_ms: u64,
+    /// The systemd units that only the cluster may start.
+    pub exclusive_units: BTreeSet<String>,
+}
 
 /// Identifies the command that opened a connection. A remote node obeys the connection with the
 /// greater stamp. That connection is the newer one, because each term has one DC and that DC's
@@ -75,6 +120,8 @@ pub enum ToRemote {
         /// The currently trusted CAs, as PEM.
         trusted: Vec<String>,
     },
+    /// Sent at first, and after each change.
+    Settings(RemoteSettings),
     /// A newer term was seen.
     TermSeen(Term),
     /// The authkey to install on the host, for the container that the next command starts.
@@ -149,6 +196,8 @@ pub struct RemoteChannel<In, Out> {
     pub words: mpsc::Receiver<Result<In, String>>,
     /// Outgoing messages.
     pub out: mpsc::Sender<Out>,
+    /// Ends the incoming messages if none arrives in time.
+    pub silence_limit: SilenceLimit,
 }
 
 /// An accepted connection and the member that opened it.
@@ -178,7 +227,7 @@ pub async fn call_remote(
         let address = SocketAddr::new(address, port);
         let trusted = tls::remote_server_name(cluster, name);
         let channel =
-            path::channel_with_timeout(address, trusted, keys.client(), CONNECTION_LOSS_TIMEOUT);
+            path::channel_with_timeout(address, trusted, keys.client(), TRANSPORT_TIMEOUT);
         let mut client = RemoteClient::new(channel)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
@@ -186,12 +235,8 @@ pub async fn call_remote(
         let messages = ReceiverStream::new(messages).map(|item| convert::encode_frame(&item));
         match client.link(messages).await {
             Ok(response) => {
-                let messages =
-                    incoming_messages(response.into_inner(), &out, unknown_request_response);
-                return Ok(RemoteChannel {
-                    words: messages,
-                    out,
-                });
+                let stream = response.into_inner();
+                return Ok(open_channel(stream, out, unknown_request_response));
             }
             Err(e) => failed.push(super::join::describe_rpc_failure(address, &e)),
         }
@@ -227,23 +272,33 @@ fn decode_known_message<T: DeserializeOwned>(
     }
 }
 
-/// Returns the incoming messages, with backpressure on the peer. Messages from a newer release are
-/// skipped, and `unknown` may provide a response to them.
-fn incoming_messages<T, Out>(
+/// Starts reading the incoming messages, with backpressure on the peer. Messages from a newer
+/// release are skipped, and `unknown` may provide a response to them.
+fn open_channel<T, Out>(
     mut stream: Streaming<Frame>,
-    out: &mpsc::Sender<Out>,
+    out: mpsc::Sender<Out>,
     unknown: fn(&serde_json::Value) -> Option<Out>,
-) -> mpsc::Receiver<Result<T, String>>
+) -> RemoteChannel<T, Out>
 where
     T: DeserializeOwned + Send + 'static,
     Out: Send + 'static,
 {
     let (sender, messages) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
+    let channel = RemoteChannel {
+        words: messages,
+        out,
+        silence_limit: SilenceLimit::default(),
+    };
     // Hold a weak sender, so that this task does not keep the connection open.
-    let out = out.downgrade();
+    let (out, limit) = (channel.out.downgrade(), channel.silence_limit.clone());
     tokio::spawn(async move {
         loop {
-            let item = match stream.message().await {
+            let next = tokio::select! {
+                biased;
+                next = stream.message() => next,
+                () = limit.elapse() => Err(Status::deadline_exceeded("the peer does not respond")),
+            };
+            let item = match next {
                 Ok(Some(frame)) => match decode_known_message(&frame) {
                     Ok(item) => item,
                     Err(unknown_json) => {
@@ -266,7 +321,7 @@ where
             }
         }
     });
-    messages
+    channel
 }
 
 /// Returns the root cause, because tonic's own message is uninformative.
@@ -459,8 +514,6 @@ pub async fn serve_remote(
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
-            .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-            .http2_keepalive_timeout(Some(CONNECTION_LOSS_TIMEOUT))
             .add_service(grpc_service)
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
@@ -477,7 +530,7 @@ async fn accept_member_handshake(
     stream: TcpStream,
     config: Arc<ServerConfig>,
 ) -> std::io::Result<Connection> {
-    path::configure_socket_with_timeout(&stream, CONNECTION_LOSS_TIMEOUT)?;
+    path::configure_socket_with_timeout(&stream, TRANSPORT_TIMEOUT)?;
     let stream = TlsAcceptor::from(config).accept(stream).await?;
     let (_, session) = stream.get_ref();
     let certificate = session.peer_certificates().and_then(<[_]>::first);
@@ -510,11 +563,7 @@ impl Remote for RemoteGrpcService {
         let from =
             from.ok_or_else(|| Status::unauthenticated("a client certificate is required"))?;
         let (out, outgoing) = mpsc::channel::<FromRemote>(MESSAGE_QUEUE_CAPACITY);
-        let messages = incoming_messages(request.into_inner(), &out, |_| None);
-        let connection = RemoteChannel {
-            words: messages,
-            out,
-        };
+        let connection = open_channel(request.into_inner(), out, |_| None);
         if self.connections.send((from, connection)).await.is_err() {
             return Err(Status::unavailable("this remote node is shutting down"));
         }

@@ -364,7 +364,10 @@ impl Driver {
         let RemoteChannel {
             words: mut messages,
             out,
+            silence_limit,
         } = channel;
+        let (raft, weak) = (self.settings.raft.clone(), out.downgrade());
+        let follow = super::settings::follow(raft, rsc.as_str().into(), weak, silence_limit);
         remote.connection = Some(OpenConnection {
             attempt,
             out,
@@ -386,6 +389,8 @@ impl Driver {
             }
         });
         self.step(rsc, Event::Connected(attempt)).await;
+        // The remote node ignores whatever precedes the greeting.
+        tokio::spawn(follow);
     }
 
     async fn on_message(&mut self, rsc: &RscId, attempt: AttemptId, message: FromRemote) {

@@ -24,6 +24,7 @@ mod node;
 mod pid1;
 mod proxy;
 pub(super) mod session;
+mod settings;
 pub(super) mod types;
 pub(super) mod write;
 

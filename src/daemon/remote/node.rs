@@ -5,7 +5,7 @@
 //! Without a connection, resources and recurring operations keep running indefinitely. The cluster
 //! decides what to recover elsewhere once it has fenced this machine. // rules/cluster §14.5
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::key_updates::{self, KeyUpdate};
 use super::pid1;
@@ -27,11 +27,11 @@ use crate::policy::AUTHKEY;
 use crate::rpc::{
     self, AccessGrant, AdminRequest, AdminResponse, AdminService, AuthorizationError, Caller,
     ChangeNotice, ClusterStatus, CommandStamp, FromRemote, ListenerHandle, Paths, RemoteChannel,
-    RemoteConfig, RemoteKeys, ToRemote,
+    RemoteConfig, RemoteKeys, SilenceLimit, ToRemote,
 };
 use crate::stop::ShutdownHandle;
 use crate::terms::{CrmExit, NodeName};
-use crate::{command, reload, runtime, start, systemd_unit};
+use crate::{command, managed_units, reload, runtime, start, systemd_unit};
 
 /// `systole remote`.
 #[derive(Debug, Clone, Default, Args)]
@@ -160,11 +160,15 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     let program = std::env::current_exe().context("failed to find the path of this binary")?;
     start::prepare_directories(&paths, &program)?;
     let keys = RemoteKeys::load(&paths, &config)?;
-    let stamp_file = StampFile(paths.data.join("connection"));
-    let stamp = stamp_file.read();
+    // Not on the disk, which may hang when the connection moves. `ea75f568` kept it there.
+    let stamp_file = StampFile(paths.socket.with_file_name("connection"));
+    let stored = StampFile(paths.data.join("connection"));
+    let stamp = stamp_file.read().or_else(|| stored.read());
+    let agent_env = start::agent_environment(&paths, &name);
+    let exclusive_units = managed_units::spawn_gate(agent_env.clone(), paths.is_system());
 
     let settings = executor::driver::Config {
-        place: start::agent_environment(&paths, &name),
+        place: agent_env,
         limit: executor::driver::Config::default_concurrency(),
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
@@ -201,6 +205,7 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     let driver = Driver {
         session: RemoteSession::new(rand::random::<u64>().max(1), stamp),
         stamp_file,
+        exclusive_units,
         key_updates: key_updates::spawn(keys, send)?,
         executor,
         proxy,
@@ -288,10 +293,11 @@ enum Input {
 struct Driver {
     session: RemoteSession,
     stamp_file: StampFile,
+    exclusive_units: watch::Sender<BTreeSet<String>>,
     key_updates: std::sync::mpsc::Sender<KeyUpdate>,
     executor: executor::driver::Handle,
     proxy: Arc<Proxy>,
-    connections: BTreeMap<ConnectionId, mpsc::Sender<FromRemote>>,
+    connections: BTreeMap<ConnectionId, (mpsc::Sender<FromRemote>, SilenceLimit)>,
 }
 
 impl Driver {
@@ -373,8 +379,9 @@ impl Driver {
         let RemoteChannel {
             words: mut messages,
             out,
+            silence_limit,
         } = connection;
-        self.connections.insert(id, out);
+        self.connections.insert(id, (out, silence_limit));
         tokio::spawn(async move {
             while let Some(Ok(message)) = messages.recv().await {
                 if events
@@ -390,7 +397,7 @@ impl Driver {
 
     async fn perform_effect(&mut self, effect: Effect) -> anyhow::Result<()> {
         match effect {
-            // An error is fatal: without the stamp on disk, this node could accept a deposed member
+            // An error is fatal: without the saved stamp, this node could accept a deposed member
             // again after a restart.
             Effect::PersistStamp(stamp) => {
                 self.stamp_file.write(stamp).map_err(anyhow::Error::msg)?
@@ -407,6 +414,12 @@ impl Driver {
                         "failed to update the authkey for containers: {e}"
                     );
                 }
+            }
+            Effect::Configure(connection, settings) => {
+                if let Some((_, limit)) = self.connections.get(&connection) {
+                    limit.set_ms(settings.silence_limit_ms);
+                }
+                self.exclusive_units.send_replace(settings.exclusive_units);
             }
             Effect::Trust(pems) => self.update_keys(KeyUpdate::Trust(pems)),
             Effect::Renew(connection) => self.update_keys(KeyUpdate::Renew(connection)),
@@ -427,7 +440,7 @@ impl Driver {
     /// Sends a message. If the queue is full, disconnects; the member reconnects and everything is
     /// resent.
     fn send(&mut self, connection: ConnectionId, message: FromRemote) {
-        let Some(out) = self.connections.get(&connection) else {
+        let Some((out, _)) = self.connections.get(&connection) else {
             return;
         };
         if out.try_send(message).is_err() {

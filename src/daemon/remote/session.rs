@@ -4,8 +4,8 @@
 //! Only the connection with the highest stamp is accepted. The stamp is the term, transition and
 //! action number of the command that opened the connection. A deposed member may still hold an
 //! older connection, or open one late. The remote node sends that member the newer stamp and
-//! disconnects it. The stamp is persisted before it takes effect, so a restart never readmits a
-//! rejected member.
+//! disconnects it. The stamp is saved before it takes effect, so a restart never readmits a
+//! rejected member while resources run.
 //!
 //! Executor reports are resent until they are known to be written to the CIB. An operation starts
 //! only after its pending history entry is confirmed. If the connection that requested the
@@ -15,7 +15,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::executor::{self, Report};
-use crate::rpc::{AdminResponse, CommandStamp, FromRemote, ToRemote};
+use crate::rpc::{AdminResponse, CommandStamp, FromRemote, RemoteSettings, ToRemote};
 
 /// Sequence number of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +47,8 @@ pub(crate) enum Effect {
     Executor(executor::Event),
     /// Write the key file for containers started on this node.
     Authkey(String),
+    /// Apply these settings to this connection and to the host.
+    Configure(ConnectionId, RemoteSettings),
     /// Trust exactly these CAs.
     Trust(Vec<String>),
     /// Generate a new key and request a certificate over this connection.
@@ -183,6 +185,7 @@ impl RemoteSession {
             ToRemote::TermSeen(term) => {
                 effects.push(Effect::Executor(ExecutorEvent::TermSeen(term)))
             }
+            ToRemote::Settings(settings) => effects.push(Effect::Configure(connection, settings)),
             ToRemote::Authkey(text) => effects.push(Effect::Authkey(text)),
             ToRemote::Execute(command) => {
                 effects.push(Effect::Executor(ExecutorEvent::Command(command)))

@@ -22,8 +22,6 @@ use crate::rpc::{CommandStamp, FromRemote, ToRemote};
 use crate::terms::{NodeName, RscId, Term};
 use tokio::sync::mpsc;
 
-/// A connection without contact for this long is lost.
-pub(super) const CONNECTION_LOSS_TIMEOUT_MS: u64 = 8_000;
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
 const QUEUE_CAPACITY: usize = 1024;
 
@@ -281,7 +279,8 @@ impl World {
             let is_alive = stream.ends.map(|(n, it)| self.nodes[n].incarnation == it);
             let is_paused = |n: usize| self.nodes[n].paused_until > self.now;
             let (mut for_member, mut for_remote) = (Vec::new(), Vec::new());
-            let mut is_over = self.now >= stream.contact_at + CONNECTION_LOSS_TIMEOUT_MS;
+            let limit_ms = crate::rpc::remote_silence_limit_ms(self.workload.loss_timeout_ms);
+            let mut is_over = self.now >= stream.contact_at + limit_ms;
             if self.is_linked(member, remote) && !is_paused(member) && !is_paused(remote) {
                 stream.contact_at = self.now;
                 let messages = stream.to_member.drain(..);

@@ -64,6 +64,7 @@ fn update_files(
         let text = format!(
             "# The cluster decides where this unit runs. To start it by hand, first run\n\
              # `crm resource unmanage`. Systole removes this file with the resource.\n\
+             # On a host that has left its cluster, delete it yourself.\n\
              [Unit]\nConditionPathExists={}\n",
             drop_in::path(agent_env, unit).display()
         );
