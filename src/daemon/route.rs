@@ -183,10 +183,11 @@ impl Router {
                 }
                 Input::TwoNode(two_node_request) => {
                     self.report_peer_restarts().await;
-                    let own = super::addresses::member_addresses(&self.raft.local(), self.me);
+                    let state = self.raft.local();
+                    let own = super::addresses::member_addresses(&state, self.me);
                     let event = Event::TwoNodeRequest {
                         request: two_node_request,
-                        link: cluster_link::read(&own).await,
+                        link: cluster_link::read(&own, &state.cib).await,
                         overdue_ms: self.raft.peer_overdue_ms(),
                     };
                     self.step(event).await;

@@ -12,6 +12,7 @@ pub(crate) const TESTS: &[Test] = &[
         watchdog_fencing,
     ),
     ("sbd_fences_a_partitioned_machine", shared_disk),
+    ("two_machines_with_sbd_survive_each_other", two_with_sbd),
 ];
 
 /// Watchdog timeout, long enough that slow emulation does not cause a reset.
@@ -110,6 +111,63 @@ fn shared_disk(cluster: &Cluster) {
     runs_once(cluster);
     cluster.run(
         HOSTS[0],
+        "crm configure property stonith-enabled=false; crm configure delete --force fence-disk",
+    );
+}
+
+/// The third machine leaves for the duration of the test.
+fn two_with_sbd(cluster: &Cluster) {
+    let ([first, second, third], boot_id) = (HOSTS, "/proc/sys/kernel/random/boot_id");
+    let boot = |host| cluster.run(host, &format!("cat {boot_id}"));
+    let settle = || {
+        let is_whole = "crm_mon -1 | grep -q 'Online: . host1 host2 .$' && crm cluster wait";
+        cluster.until(first, is_whole);
+        cluster.until(second, is_whole);
+    };
+    protect(cluster);
+    cluster.run(third, "systemctl stop systole");
+    cluster.run(
+        first,
+        "crm configure primitive fence-disk stonith:fence_sbd params devices=/dev/vdb op monitor interval=600s timeout=200s op start timeout=200s; crm configure property stonith-enabled=true stonith-timeout=300s",
+    );
+    cluster.until(first, &format!("crm cluster remove {third}"));
+    cluster.until(first, "crm cluster status | grep '^Two nodes'");
+    settle();
+
+    // In a partition, exactly one machine is reset, and the other has the database.
+    let before = [boot(first), boot(second)];
+    cluster.power("unplug", &[second]);
+    let is_reset = |at: usize| {
+        let (has_run, now) = cluster.tried(HOSTS[at], &format!("cat {boot_id}"));
+        has_run && now.trim() != before[at].trim()
+    };
+    let began = std::time::Instant::now();
+    let loser = loop {
+        if let Some(at) = (0..2).find(|at| is_reset(*at)) {
+            break at;
+        }
+        assert!(began.elapsed().as_secs() < 600, "no machine was reset");
+    };
+    let (lost, survivor) = (HOSTS[loser], HOSTS[1 - loser]);
+    cluster.await_takeover(lost, survivor);
+    assert!(!is_reset(1 - loser), "both machines were reset");
+    assert!(!cluster.tried(lost, "pidof postgres").0);
+    cluster.power("plug", &[second]);
+    settle();
+
+    // The survivor loses power.
+    cluster.power("cut", &[survivor]);
+    cluster.await_takeover(survivor, lost);
+    cluster.power("boot", &[survivor]);
+    settle();
+
+    let token = cluster.run(first, "systole token --short");
+    let token = token.split_whitespace().last().unwrap();
+    cluster.run(third, &format!("systole join --rejoin {token}"));
+    cluster.settle();
+    runs_once(cluster);
+    cluster.run(
+        first,
         "crm configure property stonith-enabled=false; crm configure delete --force fence-disk",
     );
 }

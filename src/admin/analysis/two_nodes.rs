@@ -16,8 +16,8 @@ use systole_protocol::readiness::FencingCoverage;
 
 /// The cluster option that `crm cluster two-node off` sets to false.
 pub const AUTOMATIC_OPTION: &str = "auto-two-node";
-/// These agents rely on a watchdog, which resets both nodes when they lose contact.
-const WATCHDOG_AGENTS: [&str; 2] = ["fence_watchdog", "fence_sbd"];
+/// With this agent alone, both nodes would reset when they lose contact.
+const WATCHDOG_AGENT: &str = "fence_watchdog";
 
 /// Whether a cluster with these two voters enters two-node mode by itself.
 pub fn enters_two_node_mode(cib: &Cib, voters: [&NodeName; 2]) -> bool {
@@ -28,9 +28,7 @@ pub fn enters_two_node_mode(cib: &Cib, voters: [&NodeName; 2]) -> bool {
     let can_fence = |by: &NodeName, target: &NodeName| {
         let devices = fence_devices(cib.root(), &input, by.as_str());
         let coverage = FencingCoverage::new(cib, &input, std::iter::once(by.clone()));
-        devices
-            .iter()
-            .any(|it| !WATCHDOG_AGENTS.contains(&it.agent.as_str()))
+        devices.iter().any(|it| it.agent.as_str() != WATCHDOG_AGENT)
             && coverage.obstacle(target).is_none()
     };
     options.boolean(AUTOMATIC_OPTION)

@@ -34,6 +34,8 @@ pub enum ClusterLink {
     /// Clients cannot reach this node either: an interface without a carrier has a further address, or
     /// the default gateway does not respond.
     DownForClients,
+    /// None works, and neither does any interface on which this node could serve a virtual IP.
+    Useless,
 }
 
 /// The two nodes, when the peer has stopped responding.
@@ -60,6 +62,10 @@ pub(crate) fn build_fence_request(
     race: Race<'_>,
     number: u64,
 ) -> Result<fencer::Request, &'static str> {
+    // The peer has probably lost its carrier to the same switch, and its services are intact.
+    if race.link == ClusterLink::Useless && !race.peer_is_off {
+        return Err("this node has no carrier, so it could serve no client");
+    }
     let (peer, name) = race.peer;
     let lost = coordinator::with_node_lost(cib, peer);
     let alone = policy::schedule(lost.root(), input);
@@ -218,7 +224,7 @@ fn head_start_ms(
             ClusterLink::Up => false,
             // Configured delays say which node is to survive the failure of a direct cable.
             ClusterLink::Down => configured_lead_ms == 0 && is_peer_busier(&alone.facts, race),
-            ClusterLink::DownForClients => true,
+            ClusterLink::DownForClients | ClusterLink::Useless => true,
         };
     match is_slower || configured_lead_ms == 0 && race.peer_was_leader {
         true => lead_ms - configured_lead_ms + wait_for_turn_ms(race.late_ms, lead_ms, false),

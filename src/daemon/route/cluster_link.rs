@@ -7,7 +7,9 @@ use nix::ifaddrs::InterfaceAddress;
 use nix::net::if_::InterfaceFlags;
 use systole_host::net::{garp::PacketSocket, link::RouteNetlink};
 
+use crate::cib::Cib;
 use crate::node::two_node::ClusterLink;
+use crate::xml::Element;
 
 /// A hung driver blocks the kernel's response, and must not block the fencing.
 const TIMEOUT: Duration = Duration::from_millis(500);
@@ -17,6 +19,8 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 struct Address {
     interface: String,
     ip: IpAddr,
+    /// The netmask, if it is an IPv4 address.
+    mask: Option<Ipv4Addr>,
     has_carrier: bool,
 }
 
@@ -30,13 +34,43 @@ impl Address {
             // An IPv4 address may have a label such as `eth0:1`.
             interface: found.interface_name.split(':').next()?.to_owned(),
             ip: v4.or(v6.map(IpAddr::from))?,
+            mask: (found.netmask).and_then(|it| Some(it.as_sockaddr_in()?.ip())),
             has_carrier: found.flags.contains(InterfaceFlags::IFF_RUNNING),
         })
     }
+
+    fn is_in_subnet(&self, other: Ipv4Addr) -> bool {
+        matches!((self.ip, self.mask), (IpAddr::V4(ip), Some(mask)) if ip & mask == other & mask)
+    }
+}
+
+/// Returns the IPv4 addresses that the configuration's resources serve.
+fn virtual_ips(cib: &Cib) -> Vec<Ipv4Addr> {
+    let all = cib
+        .section("resources")
+        .into_iter()
+        .flat_map(Element::descendants);
+    let agents = all.filter(|it| matches!(it.get("type"), Some("IPaddr" | "IPaddr2")));
+    let pairs = agents
+        .flat_map(Element::descendants)
+        .filter(|it| it.get("name") == Some("ip"));
+    pairs
+        .filter_map(|it| it.get("value")?.parse().ok())
+        .collect()
+}
+
+/// Whether there are virtual IPs, and each belongs to an interface without a carrier. That tells a
+/// failed switch from a direct cable to a dead peer.
+fn can_serve_nobody(virtual_ips: &[Ipv4Addr], all: &[Address]) -> bool {
+    let is_cut_off = |ip: &Ipv4Addr| {
+        let mut hosting = all.iter().filter(|it| it.is_in_subnet(*ip)).peekable();
+        hosting.peek().is_some() && hosting.all(|it| !it.has_carrier)
+    };
+    !virtual_ips.is_empty() && virtual_ips.iter().all(is_cut_off)
 }
 
 /// Returns the state of the interfaces that have this node's addresses.
-pub(super) async fn read(own: &[SocketAddr]) -> ClusterLink {
+pub(super) async fn read(own: &[SocketAddr], cib: &Cib) -> ClusterLink {
     let list = || nix::ifaddrs::getifaddrs().map(|all| all.filter_map(Address::new).collect());
     let found = tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(list)).await;
     let Ok(Ok(Ok::<Vec<Address>, _>(all))) = found else {
@@ -48,6 +82,9 @@ pub(super) async fn read(own: &[SocketAddr]) -> ClusterLink {
         tracing::warn!(
             "this node's cluster network is down: it has no carrier or no address; check the cable and `ip address`"
         );
+        if can_serve_nobody(&virtual_ips(cib), &all) {
+            return ClusterLink::Useless;
+        }
     } else if let Some(gateway) = silent_gateway().await {
         tracing::warn!(
             "the default gateway {gateway} does not respond, so the peer may fence first"
@@ -114,6 +151,32 @@ mod tests {
     use super::*;
 
     #[test]
+    fn direct_cable_is_told_from_the_clients_network() {
+        let address = |ip: &str, has_carrier| Address {
+            interface: ip.into(),
+            ip: ip.parse().unwrap(),
+            mask: Some(Ipv4Addr::new(255, 255, 255, 0)),
+            has_carrier,
+        };
+        let all = [address("10.0.0.1", false), address("10.1.0.1", true)];
+        let serves_nobody = |ips: &[&str]| {
+            can_serve_nobody(
+                &Vec::from_iter(ips.iter().map(|it| it.parse().unwrap())),
+                &all,
+            )
+        };
+        assert!(serves_nobody(&["10.0.0.9"]));
+        for ips in [
+            &[][..],
+            &["10.1.0.9"],
+            &["10.0.0.9", "10.1.0.9"],
+            &["10.2.0.9"],
+        ] {
+            assert!(!serves_nobody(ips), "{ips:?}");
+        }
+    }
+
+    #[test]
     fn link_is_down_only_if_no_cluster_address_has_a_carrier() {
         // A `!` marks an interface without a carrier.
         for (own, all, expected) in [
@@ -142,6 +205,7 @@ mod tests {
             let addresses = addresses.map(|(interface, ip)| Address {
                 interface: interface.into(),
                 ip: ip.parse().unwrap(),
+                mask: None,
                 has_carrier: !interface.ends_with('!'),
             });
             assert_eq!(

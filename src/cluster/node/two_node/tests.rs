@@ -188,6 +188,13 @@ fn node_whose_network_is_down_lets_a_more_useful_peer_fence_first() {
 }
 
 #[test]
+fn node_that_could_serve_nobody_does_not_fence() {
+    for me in [1, 2] {
+        assert!(request_with(me, &with_service(&[""]), 60_000, ClusterLink::Useless).is_err());
+    }
+}
+
+#[test]
 fn leader_that_would_take_over_nothing_lets_its_peer_fence_first() {
     let text = with_service(&[""]);
     let with = |node: u8, attribute| {
