@@ -29,6 +29,8 @@ pub(crate) struct GuardLink {
     /// The binary that a new guard runs.
     pub(super) program: PathBuf,
     spawned_at: Mono,
+    /// Whether the last lease was delivered. A guard that has worked is replaced at once.
+    was_connected: bool,
     probe: GuardProbe,
     pub(super) upgrade: GuardUpgrade,
     /// The file in which the guard publishes the expiry time of the short lease, which covers
@@ -54,6 +56,7 @@ impl GuardLink {
             data_dir: paths.data.clone(),
             program,
             spawned_at: Mono::now(),
+            was_connected: false,
             probe,
             upgrade: GuardUpgrade::default(),
             lease_file: runtime::guard_dir(paths)
@@ -82,8 +85,11 @@ impl GuardLink {
 
     pub(super) fn send_lease(&mut self, lease: Lease) {
         let sent = self.client().lease(lease);
+        let has_died = std::mem::replace(&mut self.was_connected, sent.is_ok())
+            && sent.is_err()
+            && !std::mem::take(&mut self.upgrade.has_successor);
         if let Err(e) = sent
-            && Mono::now().since(self.spawned_at) > GUARD_RESPAWN_INTERVAL_MS
+            && (has_died || Mono::now().since(self.spawned_at) > GUARD_RESPAWN_INTERVAL_MS)
         {
             tracing::warn!(
                 error = %e,

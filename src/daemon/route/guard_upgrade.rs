@@ -19,6 +19,8 @@ pub(super) struct GuardUpgrade {
     idle_since: Option<Mono>,
     /// The guard that was last found current or asked to exit. With a `nowayout` watchdog, it stays.
     checked_pid: Option<i32>,
+    /// Whether a new guard already waits for the running one to exit.
+    pub(super) has_successor: bool,
 }
 
 impl Router {
@@ -50,6 +52,7 @@ impl Router {
         }
         tracing::info!("replacing the guard, which runs an earlier binary");
         self.guard.spawn();
+        self.guard.upgrade.has_successor = true;
         if self.guard.client().request_exit() {
             self.guard.upgrade.checked_pid = pid;
         }
