@@ -32,12 +32,18 @@ const RESOURCE_TIMEOUT_S: u64 = 3600;
 const DAEMON_TIMEOUT_S: u64 = 60;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Stops the local daemon, after a warning if that causes an outage.
+/// Stops the local daemon, after a check whether that causes an outage.
 pub(super) fn stop_local(shell: &mut Shell) -> Result<(), Failure> {
     if let Ok(Some(risk)) = shutdown_risk(&mut *shell.access) {
-        shell.warn(&risk);
-        if shell.person && !shell.force && !shell.confirm("Stop this node anyway?")? {
-            return Err(Failure::new(CrmExit::UNSAFE, "nothing was stopped"));
+        shell.warn(&risk.text);
+        let is_refused = match shell.person {
+            _ if shell.force => false,
+            true => !shell.confirm("Stop this node anyway?")?,
+            false => risk.ends_quorum,
+        };
+        if is_refused {
+            let hint = "`crm cluster stop --all` stops the whole cluster; --force stops this node";
+            return Err(Failure::new(CrmExit::UNSAFE, "nothing was stopped").with_hint(hint));
         }
     }
     shell.request_and_print(AdminRequest::Shutdown)

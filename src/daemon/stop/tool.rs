@@ -45,7 +45,7 @@ pub struct StopArgs {
     /// Only check that; the exit code is 107 if the stop is unsafe
     #[arg(short = 'n', long)]
     dry_run: bool,
-    /// Do not ask at a terminal
+    /// Do not ask, and stop also if the other nodes then lose quorum
     #[arg(short, long)]
     yes: bool,
 }
@@ -71,10 +71,19 @@ impl StopArgs {
         match shutdown_risk(daemon) {
             Err(failure) if is_strict => return Err(admin_failure(failure)),
             Ok(Some(risk)) if is_strict => {
-                return Err((CrmExit::UNSAFE, format!("nothing was stopped: {risk}")));
+                let text = format!("nothing was stopped: {}", risk.text);
+                return Err((CrmExit::UNSAFE, text));
             }
-            Ok(Some(risk)) if may_ask => confirm(&risk, "Stop this node anyway?", "")?,
-            Ok(Some(risk)) => warn(&risk),
+            Ok(Some(risk)) if may_ask => confirm(&risk.text, "Stop this node anyway?", "")?,
+            Ok(Some(risk)) if risk.ends_quorum && !self.yes => {
+                let text = format!(
+                    "nothing was stopped: {}. `crm cluster stop --all` stops the whole cluster; \
+                     --yes stops this node",
+                    risk.text
+                );
+                return Err((CrmExit::UNSAFE, text));
+            }
+            Ok(Some(risk)) => warn(&risk.text),
             Ok(None) | Err(_) => {}
         }
         Ok(())

@@ -62,8 +62,17 @@ pub fn describe_losses(cib: &Cib, facts: &Facts, cluster: &ClusterStatus) -> Vec
     results.iter().filter_map(sentence).collect()
 }
 
-/// Returns what a shutdown of the local daemon would cost, or `None` if every service would go on.
-pub fn shutdown_risk(access: &mut dyn Access) -> Result<Option<String>, Failure> {
+/// What a shutdown of the local daemon would cost.
+#[derive(Debug)]
+pub struct ShutdownRisk {
+    /// The description.
+    pub text: String,
+    /// Whether the other nodes would lose quorum and stop services, which nobody has asked for.
+    pub ends_quorum: bool,
+}
+
+/// Returns the cost of a shutdown of the local daemon, or `None` if every service would go on.
+pub fn shutdown_risk(access: &mut dyn Access) -> Result<Option<ShutdownRisk>, Failure> {
     let (cib, cluster) = access.whole()?;
     let Some(cluster) =
         cluster.filter(|it| it.quorate && it.members.len() > 1 && it.remote.is_none())
@@ -91,7 +100,11 @@ pub fn shutdown_risk(access: &mut dyn Access) -> Result<Option<String>, Failure>
     )
     .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))?;
     let no_quorum = (quorate == Some(false)).then(|| "the cluster would lose quorum".to_owned());
-    Ok(describe(&result, &facts)
-        .or(no_quorum)
-        .map(|it| format!("without {}, {it}", me.name)))
+    let outage = describe(&result, &facts);
+    let has_other_node = (facts.nodes.iter()).any(|it| it.online && it.name != me.name);
+    let ends_quorum = outage.is_some() && no_quorum.is_some() && has_other_node;
+    Ok(outage.or(no_quorum).map(|it| ShutdownRisk {
+        text: format!("without {}, {it}", me.name),
+        ends_quorum,
+    }))
 }
