@@ -229,6 +229,7 @@ fn new_violations(
 
 /// Reports cluster options that are unknown or have no effect.
 fn check_options(
+    is_live: bool,
     configuration: &Element,
     changed: &dyn Fn(&Element) -> bool,
     found: &mut Vec<ValidationFinding>,
@@ -252,6 +253,15 @@ fn check_options(
         }
         match config::options::find(name) {
             Some(option) => {
+                if is_live
+                    && name == "no-quorum-policy"
+                    && matches!(pair.get("value"), Some("suicide" | "fence"))
+                {
+                    found.push(ValidationFinding::warning(format!(
+                        "with this {name}, a node without quorum stops its resources, and resets \
+                         itself only by a watchdog"
+                    )));
+                }
                 if let Some(note) = option.no_effect_reason() {
                     found.push(ValidationFinding::warning(format!(
                         "the cluster option {name} has no effect here: {note}"
@@ -287,7 +297,8 @@ fn collect_findings(
     let Some(configuration) = root.child("configuration") else {
         return found;
     };
-    check_options(configuration, changed, &mut found);
+    let is_live = root.child("status").is_some_and(Element::has_children);
+    check_options(is_live, configuration, changed, &mut found);
     let resources = configuration.child("resources");
     // Build the lookup tables once, because a large file has many primitives.
     let templates = resources.into_iter().flat_map(Element::children);

@@ -14,7 +14,8 @@ use crate::{
         device,
         options::{self, Kind},
     },
-    show::resource_options::meta_attribute_kind,
+    language::closest_match,
+    show::resource_options::{all_meta_attributes, meta_attribute_kind},
     xml::Element,
 };
 
@@ -118,7 +119,10 @@ fn check_pair(
 ) -> Option<InvalidSetting> {
     let kind = match (owner.tag(), set.tag()) {
         ("crm_config", _) => {
-            let kind = options::find(name)?.kind;
+            let Some(kind) = options::find(name).map(|it| it.kind) else {
+                let known = options::OPTIONS.iter().map(|it| it.name);
+                return misspelling(name, known, "there is no cluster option");
+            };
             return (!is_valid(kind, value)).then(|| InvalidSetting {
                 is_in_schema: false,
                 problem: format!("the cluster option {name} can't be {value:?}"),
@@ -140,7 +144,15 @@ fn check_pair(
         (
             "rsc_defaults" | "primitive" | "template" | "group" | "clone" | "bundle",
             "meta_attributes",
-        ) => meta_attribute_kind(name),
+        ) => {
+            let known = all_meta_attributes().map(|it| it.name);
+            let typo = misspelling(
+                name,
+                known,
+                &format!("{object}: there is no meta attribute"),
+            );
+            return typo.or_else(|| check(meta_attribute_kind(name), object, name, value));
+        }
         (_, "instance_attributes") if owner.get("class") == Some("stonith") => {
             let known = device::PARAMETERS.iter().find(|it| it.name == name);
             known.map(|it| it.kind)
@@ -148,6 +160,23 @@ fn check_pair(
         _ => None,
     };
     check(kind, object, name, value)
+}
+
+/// Users and agents may define names of their own, so only a long one that is nearly a known one is a
+/// mistake.
+fn misspelling<'a>(
+    name: &str,
+    known: impl Iterator<Item = &'a str>,
+    problem: &str,
+) -> Option<InvalidSetting> {
+    const MIN_LENGTH: usize = 8;
+    let similar = known.filter(|it| it.len() >= MIN_LENGTH && it.len().abs_diff(name.len()) <= 2);
+    let meant = closest_match(name, similar).filter(|it| *it != name)?;
+    Some(InvalidSetting {
+        is_in_schema: true,
+        problem: format!("{problem} {name:?}"),
+        remedy: format!("did you mean {meant:?}?"),
+    })
 }
 
 fn operation_kind(name: &str) -> Option<Kind> {
