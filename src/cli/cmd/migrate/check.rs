@@ -87,6 +87,7 @@ pub(super) fn before_migration(rsh: &str, force: bool) -> Result<Journal, Failur
         enabled: BTreeMap::new(),
         sbd: BTreeMap::new(),
         stays_in_maintenance: state::is_in_maintenance(&cib),
+        has_paused_source: false,
         snapshot: String::new(),
         has_late_changes: false,
         has_taken_over: false,
@@ -122,7 +123,7 @@ pub(super) fn before_undo(rsh: &str, journal: Journal) -> Result<Journal, Failur
         journal.remaining.is_empty() || journal.has_taken_over,
     );
     let mut journal = journal.reversed();
-    journal.reverses_takeover = was_complete;
+    (journal.reverses_takeover, journal.has_paused_source) = (was_complete, !was_complete);
     let mut results = Vec::from_iter(
         journal
             .hosts(Stack::Systole)
@@ -217,12 +218,17 @@ pub(super) fn no_disruption(hosts: &Hosts, stack: Stack, cib: &Cib) -> Result<()
 }
 
 /// Fails if Systole's nodes find a fault, such as a closed port or a fence device that they cannot use.
-pub(super) fn ready_to_fail_over() -> Result<(), Failure> {
+pub(super) fn ready_to_fail_over(journal: &Journal) -> Result<(), Failure> {
     let mut access = crate::access::connect_to_socket(crate::rpc::Paths::new(None).socket);
     let mut problems = crate::ops::readiness::refresh(&mut *access);
     let faults = recorded_faults(access.cib()?.status())
         .into_iter()
-        .filter(|it| !matches!(it.1.kind, FaultKind::Harmless | FaultKind::NotTarget));
+        .filter(|(_, it)| match it.kind {
+            FaultKind::Harmless | FaultKind::NotTarget => false,
+            // The daemons take the UDP port once Corosync has stopped.
+            FaultKind::Port => !journal.cluster.shares_heartbeat_port() || it.cause.contains("TCP"),
+            _ => true,
+        });
     problems.extend(faults.map(|(node, it)| format!("{node}: {}: {}", it.subject, it.cause)));
     match problems.is_empty() {
         true => Ok(()),

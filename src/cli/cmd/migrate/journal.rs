@@ -77,6 +77,9 @@ pub(super) struct Journal {
     /// By node, if it runs `sbd`.
     pub(super) sbd: BTreeMap<String, super::sbd::Sbd>,
     pub(super) stays_in_maintenance: bool,
+    /// Whether the source's maintenance mode is this migration's doing, and not the operator's.
+    #[serde(default)]
+    pub(super) has_paused_source: bool,
     /// The CIB of the cluster manager that last managed the resources.
     pub(super) snapshot: String,
     /// Whether the snapshot has changes that the target lacks.

@@ -97,13 +97,14 @@ fn run(shell: &mut Shell, args: &MigrateArgs) -> Result<(), Failure> {
         }
         shell.print_line(&format!("{} ...", step.describe(target)))?;
         shell.out.flush()?;
-        steps::run(step, &hosts, &mut journal, args.force).map_err(|it| {
-            it.with_hint(advice(
-                &hosts,
-                &journal,
-                steps::hand_back(step, &hosts, &journal),
-            ))
-        })?;
+        if let Err(failure) = steps::run(step, &hosts, &mut journal, args.force) {
+            let is_handed_back = steps::hand_back(step, &hosts, &journal);
+            if is_handed_back {
+                journal.has_paused_source = false;
+                journal.save()?;
+            }
+            return Err(failure.with_hint(advice(&hosts, &journal, is_handed_back)));
+        }
         journal.remaining.remove(0);
     }
     journal.save()?;

@@ -35,13 +35,18 @@ pub(super) fn run(
         (Step::Start, Stack::Systole) => start_systole(hosts, journal),
         (Step::Start, Stack::Pacemaker) => start_pacemaker(hosts, journal),
         (Step::Pause, _) => {
+            if !journal.has_paused_source {
+                journal.stays_in_maintenance = state::is_in_maintenance(&hosts.cib(source)?);
+                journal.has_paused_source = true;
+                journal.save()?;
+            }
             set_maintenance(hosts, source, true)?;
             journal.snapshot = xml::write::pretty(retry(|| idle_cib(hosts, source))?.root());
             Ok(())
         }
         (Step::Transfer, _) => transfer(hosts, journal),
         (Step::Verify, Stack::Systole) if !force && journal.sbd.is_empty() => {
-            verify(journal).and_then(|()| ready_to_fail_over())
+            verify(journal).and_then(|()| ready_to_fail_over(journal))
         }
         (Step::Verify, _) => verify(journal),
         (Step::Stop, Stack::Systole) => stop_pacemaker(hosts, journal),
@@ -52,7 +57,7 @@ pub(super) fn run(
                 "systole crm_attribute -Gqn have-watchdog | grep -x true",
                 "a node has not armed its watchdog; see `systole crm doctor`",
             );
-            retry(|| hosts.here(&is_armed)).and_then(|_| ready_to_fail_over())
+            retry(|| hosts.here(&is_armed)).and_then(|_| ready_to_fail_over(journal))
         }
         (Step::Watchdog, _) => hand_over_watchdog(hosts, journal),
         (Step::Resume, _) => {
@@ -423,5 +428,23 @@ fn stop_systole(hosts: &Hosts, journal: &mut Journal) -> Result<(), Failure> {
     transfer_late_changes(hosts, journal)?;
     let set_aside = "systemctl stop systole\n\
                      [ ! -d /var/lib/systole ] || mv /var/lib/systole /var/lib/systole.undone-$(date +%s)";
-    on_all(hosts, journal.hosts(Stack::Systole), set_aside)
+    on_all(hosts, journal.hosts(Stack::Systole), set_aside)?;
+    match journal.cluster.shares_heartbeat_port() {
+        true => reopen_corosync_links(hosts, journal),
+        false => Ok(()),
+    }
+}
+
+/// Corosync does not retry a port that was in use when it started. Pacemaker restarts with it.
+fn reopen_corosync_links(hosts: &Hosts, journal: &Journal) -> Result<(), Failure> {
+    let restore = state::status_commands(&hosts.cib(Stack::Pacemaker)?, Stack::Pacemaker);
+    let restart = require_idle(Stack::Pacemaker) + "systemctl restart corosync pacemaker";
+    for node in journal.nodes() {
+        hosts.run(node, &restart)?;
+        retry(|| all_online(&hosts.cib(Stack::Pacemaker)?, journal))?;
+        retry(|| hosts.here(&Stack::Pacemaker.wait_script()))?;
+    }
+    // A restart deletes the node's transient attributes.
+    let script = restore + &Stack::Pacemaker.wait_script();
+    hosts.here(&script).map(drop)
 }

@@ -22,6 +22,11 @@ pub(crate) struct CorosyncCluster {
 }
 
 impl CorosyncCluster {
+    /// Whether there is a second link, whose UDP port is by default that of Systole's heartbeats.
+    pub(crate) fn shares_heartbeat_port(&self) -> bool {
+        self.nodes.iter().any(|(_, links)| links.len() > 1)
+    }
+
     /// Reads the file. Also returns what cannot be carried over.
     pub(crate) fn read(
         text: &str,
