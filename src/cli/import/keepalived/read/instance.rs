@@ -320,7 +320,7 @@ fn read_instance_line(
         }
         "lvs_sync_daemon_interface" => builder.note_converted(&line.at, text, "params sync of the virtual servers"),
         "skew_time" | "start_delay" => builder.note_not_needed(&line.at, text, FAILURE_DETECTION_REASON),
-        "debug" | "linkbeat_use_polling" | "kernel_rx_buf_size" | "owner_ignore_adverts" | "thread_timer_expired" => {
+        "debug" | "linkbeat_use_polling" | "kernel_rx_buf_size" | "owner_ignore_adverts" | "thread_timer_expired" | "timer_expired_backup" => {
             builder.note_not_needed(&line.at, text, KEEPALIVED_ONLY_REASON);
         }
         _ => note_unknown(line, builder),
