@@ -25,6 +25,8 @@ Nothing starts until you run "systole init" or "systole join".
 Summary: Pacemaker-compatible command-line tools for Systole
 Requires: systole >= %{systole_version}
 Provides: pacemaker = 3.0.2, pacemaker-cli = 3.0.2, pacemaker-schemas = 3.0.2, corosync = 3.1.7
+# Red Hat's pcs requires this name, and that of RHEL 9 a version below 3.
+Provides: pcmk-cluster-manager = 3.0.2, pcmk-cluster-manager = 2.1.10, pacemaker-cli = 2.1.10
 Conflicts: pacemaker-cli, pacemaker-schemas, pacemaker-remote, corosync
 AutoReqProv: no
 BuildArch: noarch
