@@ -169,6 +169,14 @@ impl DataPlane {
         }
     }
 
+    /// Returns once another program has removed the table. Firewalls do that only to nftables.
+    pub(super) async fn await_removal(&self, table: &Table) {
+        match &self.backend {
+            PlaneBackend::Ipvs(_) => std::future::pending().await,
+            PlaneBackend::Nftables(_) => NftPlane::await_removal(table).await,
+        }
+    }
+
     /// Returns the active connections of each server, in the order of `table.servers`.
     ///
     /// # Errors

@@ -153,8 +153,16 @@ async fn run_table_task(
             drop(results_tx.send_replace((sequence, result.map_err(OcfError::from))));
         }
         let failed = results_tx.borrow().1.is_err();
+        let removal = async || match &table {
+            Some((table, true)) if !failed => plane.await_removal(table).await,
+            _ => std::future::pending().await,
+        };
         loop {
             tokio::select! {
+                () = removal() => {
+                    // The next monitor reports a failure.
+                    let _ = verify_table(&plane, table.as_ref()).await;
+                }
                 changed = updates_rx.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,

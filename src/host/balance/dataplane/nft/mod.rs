@@ -9,6 +9,7 @@
 
 mod batch;
 mod conntrack;
+mod removal;
 mod set_counts;
 mod slots;
 mod text;
@@ -42,6 +43,11 @@ pub(super) struct NftPlane {
 }
 
 impl NftPlane {
+    /// Returns once another program has removed the table.
+    pub(super) async fn await_removal(table: &Table) {
+        removal::await_removal(&text::nft_table_name(&table.name)).await;
+    }
+
     pub(super) async fn detect() -> Result<Self, DataPlaneError> {
         let missing = |e| DataPlaneError::Missing(format!("{e}, or load the module ip_vs"));
         let program = Program::find().map_err(missing)?;
