@@ -38,10 +38,13 @@ pub(super) struct WebTokenArgs {
     /// With --web: list the API tokens
     #[arg(long, requires = "web", conflicts_with_all = ["name", "valid", "revoke"])]
     list: bool,
-    /// With --web: print the CA certificate with which browsers and API clients can verify the web
-    /// server
+    /// With --web: print the CA certificate with which API clients can verify the web server
     #[arg(long, requires = "web", conflicts_with_all = ["name", "valid", "revoke", "list"])]
     authority: bool,
+    /// With --authority: print it for import into a browser, valid only for the cluster's present
+    /// names
+    #[arg(long, requires = "authority")]
+    browser: bool,
 }
 
 impl WebTokenArgs {
@@ -95,6 +98,7 @@ impl WebTokenArgs {
         Ok(match &self.revoke {
             Some(name) => WebAuthRequest::Revoke(name.clone()),
             None if self.list => WebAuthRequest::List,
+            None if self.browser => WebAuthRequest::BrowserAuthority,
             None if self.authority => WebAuthRequest::Authority,
             None => WebAuthRequest::Note,
         })

@@ -17,6 +17,7 @@ use crate::cib::Cib;
 use crate::clock::{Mono, wall_ms, wall_s};
 use crate::files;
 use crate::outcome::{Failure, rpc_failure};
+use crate::process::nss;
 use crate::rpc::{
     AccessGrant, AccessTokenClaims, ApiTokenInfo, AuthenticatedClient, BearerSecret, Caller, Error,
     LoginCodeStore, Paths, PeerCall, PeerRequest, PeerResponse, RedeemLoginCode, RedeemResult,
@@ -82,6 +83,7 @@ impl Service {
                 let authority = authority.map_err(rpc_failure)?;
                 Ok(WebAuthResponse::Text(authority.certificate_pem()))
             }
+            WebAuthRequest::BrowserAuthority => self.constrained_web_ca().await,
             WebAuthRequest::Enter(BearerSecret(code)) => self.redeem_login_code(&code).await,
             WebAuthRequest::Whose {
                 ticket: token,
@@ -308,6 +310,7 @@ impl Service {
         let now_s = wall_s();
         let found = self.with_token_store(move |registry| {
             let claims = registry.check(&token, now_s)?;
+            limit_to_account(&token, claims.caller(""), "")?;
             let next = claims.renewed(now_s).filter(|_| active);
             let signer = registry
                 .web_ca_pem()
@@ -467,6 +470,20 @@ impl Service {
         })
     }
 
+    async fn constrained_web_ca(&self) -> Result<WebAuthResponse, Failure> {
+        let authority = WebCa::from_pem(&self.web_ca_key().await?).map_err(rpc_failure)?;
+        let (own, state) = (
+            self.certificate_names(&self.web_settings()?)?,
+            self.raft.local(),
+        );
+        let members = state.members.values().map(|it| it.name.as_str());
+        let names = members
+            .filter(|it| is_host_name(it))
+            .chain(own.iter().map(String::as_str));
+        let pem = authority.constrained_pem(names).map_err(rpc_failure)?;
+        Ok(WebAuthResponse::Text(pem))
+    }
+
     /// Returns the web server's certificate. If none is configured, a certificate is generated. The
     /// generated certificate is renewed as it ages or when the node's names change.
     async fn server_certificate(&self) -> Result<WebCertificate, Failure> {
@@ -518,12 +535,8 @@ impl Service {
                 .filter(|ip| !ip.is_unspecified())
                 .map(|ip| ip.to_string()),
         );
-        let is_host = |name: &str| {
-            name.bytes()
-                .all(|it| it.is_ascii_alphanumeric() || b".-_".contains(&it))
-        };
         let own = self.name.as_str();
-        names.extend(is_host(own).then(|| own.to_lowercase()));
+        names.extend(is_host_name(own).then(|| own.to_lowercase()));
         names.insert("localhost".to_owned());
         names.extend(
             settings
@@ -536,6 +549,30 @@ impl Service {
         );
         Ok(names)
     }
+}
+
+fn is_host_name(name: &str) -> bool {
+    name.bytes()
+        .all(|it| it.is_ascii_alphanumeric() || b".-_".contains(&it))
+}
+
+/// Limits the caller of a verified API token, which lasts for months, to what its account still has.
+/// May block on a directory server.
+pub(super) fn limit_to_account(
+    token: &str,
+    mut caller: Caller,
+    admin_group: &str,
+) -> Result<Caller, String> {
+    let is_api_token = AccessTokenClaims::unverified_name(&BearerSecret(token.into())).is_some();
+    if is_api_token && caller.uid != 0 && !caller.own {
+        let user = &caller.user;
+        let account = nss::User::find(user)
+            .ok_or_else(|| format!("the token's user `{user}` does not exist on this node"))?;
+        let groups = account.groups();
+        caller.groups.retain(|it| groups.contains(it));
+        caller.admin = caller.groups.iter().any(|it| it == admin_group);
+    }
+    Ok(caller)
 }
 
 /// Whether the ACLs mention a group.
@@ -554,4 +591,31 @@ pub(super) fn is_reserved(request: &SecretRequest) -> bool {
         SecretRequest::Newer(_) => return false,
     };
     rsc == crate::rpc::OWNER
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn api_token_ends_with_its_account_and_its_groups() {
+        let limited = |user: &str| {
+            let caller = Caller {
+                uid: 1_000,
+                user: user.into(),
+                groups: vec!["haclient".into()],
+                admin: true,
+                own: false,
+            };
+            let claims = AccessTokenClaims::api_token(&caller, "ci", Scope::Admin, wall_ms(), 60);
+            let token = TokenSigner::new("key").sign(&claims).unwrap();
+            limit_to_account(&token.0, caller, "haclient")
+        };
+        assert!(
+            limited("deleted-user")
+                .unwrap_err()
+                .contains("does not exist")
+        );
+        assert!(!limited("nobody").unwrap().admin);
+    }
 }

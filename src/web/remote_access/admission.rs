@@ -59,6 +59,8 @@ pub(super) struct AdmissionControl {
     /// The daemon, which verifies all credentials.
     pub(super) daemon: DaemonAuthenticator,
     routes: Router,
+    /// The setting `from`, as last read from a valid file.
+    allowed: Mutex<Option<Vec<String>>>,
     /// The host names for which the certificate is valid.
     names: Mutex<Vec<String>>,
     request_limiter: Mutex<RateLimiter>,
@@ -103,11 +105,12 @@ impl Drop for StreamGuard {
 
 impl AdmissionControl {
     /// Creates the admission check in front of these routes.
-    pub(super) fn new(paths: &Paths, routes: Router) -> Self {
+    pub(super) fn new(paths: &Paths, settings: &WebSettings, routes: Router) -> Self {
         Self {
             paths: paths.clone(),
             daemon: DaemonAuthenticator::new(paths.socket.clone()),
             routes,
+            allowed: Mutex::new(settings.from.clone()),
             names: Mutex::default(),
             request_limiter: Mutex::new(RateLimiter::new(REQUEST_RATE)),
             login_limiter: Mutex::new(RateLimiter::new(FAILED_LOGIN_RATE)),
@@ -226,10 +229,12 @@ impl AdmissionControl {
         drop(limiter);
         let file = MetricsSettings::file(&self.paths);
         let file = file.display();
-        let internal_error =
-            |why: String| EarlyRejection::new(StatusCode::INTERNAL_SERVER_ERROR, why);
-        let settings = WebSettings::load(&self.paths).map_err(|e| internal_error(e.to_string()))?;
-        let Some(mut from) = settings.from else {
+        let mut allowed = self.allowed.lock().unwrap_or_else(PoisonError::into_inner);
+        // A typo in the file must neither lock the operator out nor show its line to a stranger.
+        if let Ok(settings) = WebSettings::load(&self.paths) {
+            *allowed = settings.from;
+        }
+        let Some(mut from) = allowed.clone() else {
             return Ok(());
         };
         match allowlist::is_allowed(&from, client_ip) {
@@ -242,7 +247,13 @@ impl AdmissionControl {
                 );
                 Err(EarlyRejection::new(StatusCode::FORBIDDEN, why))
             }
-            Err(why) => Err(internal_error(format!("{file}: `from` in [web]: {why}"))),
+            Err(_) => {
+                let why = "`from` in [web] is invalid: run `systole check-settings` on this node";
+                Err(EarlyRejection::new(
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    why.into(),
+                ))
+            }
         }
     }
 

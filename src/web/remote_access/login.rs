@@ -252,7 +252,10 @@ pub(super) async fn logout(admission: &AdmissionControl, head: &Parts) -> Respon
             .request(WebAuthRequest::Leave(token), DAEMON_TIMEOUT)
             .await
     {
-        tracing::warn!(error = %why, "failed to revoke a session; only its cookie was cleared: {why}");
+        tracing::warn!(error = %why, "failed to revoke a session: {why}");
+        let why = "you are still logged in, because this node's daemon does not respond: try again, \
+             or log out on another node";
+        return rejection_response(StatusCode::SERVICE_UNAVAILABLE, why);
     }
     let mut response = render_login_form(
         locale,

@@ -125,7 +125,7 @@ async fn set_up(settings: &str) -> Fixture {
         .route("/metrics", get(csrf_probe))
         .route("/api/v1/events", get(async || "event data"))
         .route("/assets/{name}", get(async || "public asset"));
-    let admission = Arc::new(AdmissionControl::new(&paths, routes));
+    let admission = Arc::new(AdmissionControl::new(&paths, &Default::default(), routes));
     admission.set_host_names(vec!["host1".into(), "192.0.2.11".into()]);
     Fixture {
         admission,

@@ -59,7 +59,7 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
             return tracing::error!(error = %e, "remote access to the web UI is disabled: {e}");
         }
     };
-    let admission = Arc::new(AdmissionControl::new(&paths, routes));
+    let admission = Arc::new(AdmissionControl::new(&paths, &settings, routes));
     let (mut certificate, mut config) = await_first_certificate(&admission).await;
     let (listener, at) = match bind(&settings).await {
         Ok(bound) => bound,

@@ -57,6 +57,8 @@ pub enum WebAuthRequest {
     Revoke(String),
     /// Returns the web CA certificate.
     Authority,
+    /// Returns the web CA certificate, constrained to the cluster's present names.
+    BrowserAuthority,
     /// Redeems a login code.
     Enter(BearerSecret),
     /// Authenticates an access token.

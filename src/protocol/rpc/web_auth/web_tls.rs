@@ -7,8 +7,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType,
 };
 use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
@@ -190,7 +190,6 @@ impl WebCa {
     /// Fails if the system random number generator is unavailable.
     pub fn create(cluster: &str) -> Result<Self, Error> {
         let key = KeyPair::generate().map_err(crypto_error)?;
-        let mut params = CertificateParams::default();
         let number = Uuid::new_v4().simple().to_string();
         let cluster: String = cluster
             .chars()
@@ -198,12 +197,7 @@ impl WebCa {
             .take(30)
             .collect();
         let name = format!("Systole page of {cluster} {}", &number[..8]);
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        params.not_before = rcgen::date_time_ymd(2020, 1, 1);
-        params.not_after = rcgen::date_time_ymd(2120, 1, 1);
-        let certificate = params.self_signed(&key).map_err(crypto_error)?;
+        let certificate = ca_params(&name).self_signed(&key).map_err(crypto_error)?;
         let ca = certificate.der().clone();
         Ok(Self { ca, key })
     }
@@ -216,6 +210,33 @@ impl WebCa {
     /// Returns the CA certificate for browsers and API clients to trust.
     pub fn certificate_pem(&self) -> String {
         tls::to_pem(&self.ca)
+    }
+
+    /// Returns a form of the CA certificate that is valid only for these host names and for others
+    /// in their domains, so that a browser which imports it trusts the cluster for no further site.
+    ///
+    /// # Errors
+    /// Fails if the CA certificate is invalid.
+    pub fn constrained_pem<'a>(
+        &self,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Result<String, Error> {
+        let invalid = || Error::Tls("the web CA has no name".into());
+        let (_, parsed) = x509_parser::parse_x509_certificate(&self.ca).map_err(|_| invalid())?;
+        let subject = parsed.subject().iter_common_name().next();
+        let mut params = ca_params(
+            subject
+                .and_then(|it| it.as_str().ok())
+                .ok_or_else(invalid)?,
+        );
+        let hosts = names.into_iter().filter(|it| it.parse::<IpAddr>().is_err());
+        let domains: BTreeSet<String> = hosts.map(|it| domain_of(it).to_lowercase()).collect();
+        params.name_constraints = Some(NameConstraints {
+            permitted_subtrees: domains.into_iter().map(GeneralSubtree::DnsName).collect(),
+            excluded_subtrees: Vec::new(),
+        });
+        let certificate = params.self_signed(&self.key).map_err(crypto_error)?;
+        Ok(tls::to_pem(certificate.der()))
     }
 
     /// Parses the key and certificate from one PEM text.
@@ -263,6 +284,24 @@ impl WebCa {
             chain: tls::to_pem(certificate.der()) + &self.certificate_pem(),
             key: BearerSecret(key.serialize_pem()),
         })
+    }
+}
+
+fn ca_params(name: &str) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    params.not_before = rcgen::date_time_ymd(2020, 1, 1);
+    params.not_after = rcgen::date_time_ymd(2120, 1, 1);
+    params
+}
+
+/// Returns the name without its first label, unless that would leave only a top-level domain.
+fn domain_of(host: &str) -> &str {
+    match host.split_once('.') {
+        Some((first, rest)) if first == "*" || rest.contains('.') => rest,
+        _ => host,
     }
 }
 
@@ -361,6 +400,35 @@ mod tests {
         assert!(!issued.is_up_to_date(&other, &own, now_s));
         assert_eq!(issued.fingerprint().expect("there is one").len(), 95);
         assert!(!format!("{issued:?}").contains("PRIVATE"));
+    }
+
+    #[test]
+    fn constrained_ca_vouches_only_for_the_clusters_names() {
+        use rustls::client::{WebPkiServerVerifier, danger::ServerCertVerifier as _};
+        let authority = WebCa::create("shop").expect("created");
+        let pem = authority.constrained_pem(["host1", "ha1.example.org", "192.0.2.11"]);
+        let mut roots = rustls::RootCertStore::empty();
+        let root = tls::parse_pem_certificate(pem.unwrap().as_bytes(), "the CA");
+        roots.add(root.unwrap()).unwrap();
+        let provider = rustls::crypto::ring::default_provider().into();
+        let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider);
+        let verifier = verifier.build().unwrap();
+        let is_trusted = |host: &str| {
+            let leaf = authority.issue(&names(&[host]), 1_800_000_000).unwrap();
+            let now = std::time::Duration::from_secs(1_800_000_000);
+            let verified = verifier.verify_server_cert(
+                &leaf.certificate().unwrap(),
+                std::slice::from_ref(&authority.ca),
+                &host.try_into().unwrap(),
+                &[],
+                rustls::pki_types::UnixTime::since_unix_epoch(now),
+            );
+            verified.is_ok()
+        };
+        for own in ["host1", "ha2.example.org", "192.0.2.12"] {
+            assert!(is_trusted(own), "{own}");
+        }
+        assert!(!is_trusted("bank.example.com"));
     }
 
     #[test]
