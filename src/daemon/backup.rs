@@ -2,6 +2,7 @@
 //! history of a cluster in one file.
 
 mod archive;
+mod encryption;
 pub(super) mod nodes;
 mod restore;
 
@@ -16,6 +17,7 @@ use systole_admin::access::{self, Access};
 use systole_admin::ops::cluster::cluster_status;
 
 pub(super) use archive::Archive;
+pub(super) use encryption::PassphraseSource;
 pub use restore::{RestoreArgs, restore};
 
 use crate::clock::wall_s;
@@ -44,6 +46,8 @@ pub struct BackupArgs {
     /// Write the backup even if this node lacks secrets that the configuration refers to
     #[arg(long)]
     allow_missing_secrets: bool,
+    #[command(flatten)]
+    passphrase: PassphraseSource,
 }
 
 /// Writes or verifies a backup.
@@ -51,7 +55,8 @@ pub fn backup(args: &BackupArgs) -> ExitCode {
     run_and_report("backup", || {
         let file = args.file.display();
         if args.verify {
-            return Ok(format!("{file} is intact: {}", Archive::read(&args.file)?));
+            let archive = Archive::read(&args.file, &args.passphrase)?;
+            return Ok(format!("{file} is intact: {archive}"));
         }
         if let Ok(existing) = args.file.symlink_metadata() {
             if !existing.is_file() {
@@ -79,8 +84,13 @@ pub fn backup(args: &BackupArgs) -> ExitCode {
             }
             warn(&text);
         }
-        archive.write(&args.file, &scratch.0)?;
-        Ok(format!("wrote and verified {file}: {archive}"))
+        let passphrase = args.passphrase.for_writing()?;
+        archive.write(&args.file, &scratch.0, passphrase.as_ref())?;
+        let form = match passphrase {
+            Some(_) => "",
+            None => ". It is not encrypted: see --passphrase-file",
+        };
+        Ok(format!("wrote and verified {file}: {archive}{form}"))
     })
 }
 

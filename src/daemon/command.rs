@@ -10,7 +10,7 @@ use clap::Args;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::backup::Archive;
+use super::backup::{Archive, PassphraseSource};
 use super::identity_switch::{self, IdentitySwitch, Secrets};
 use super::outcome::{Failure, rpc_failure, run_and_report};
 use super::systemd_unit::NODE_UNIT;
@@ -36,6 +36,8 @@ pub struct InitArgs {
     /// Import the configuration history from this file, written by `systole backup`
     #[arg(long, value_name = "BACKUP")]
     history: Option<PathBuf>,
+    #[command(flatten)]
+    passphrase: PassphraseSource,
     /// Let any number of voters join with the pre-shared token in this file, written by `systole
     /// token generate`
     #[arg(long, value_name = "FILE")]
@@ -93,9 +95,9 @@ pub struct JoinArgs {
 /// The source of a join token. A file or standard input keeps the token out of the process list.
 #[derive(Debug, Args)]
 pub(super) struct TokenSource {
-    /// Token printed by `systole token` (with or without `--short`) on a cluster member. Use `-` to
-    /// read it from standard input, since other users can see command-line arguments
-    #[arg(required_unless_present = "file", conflicts_with = "file")]
+    /// Token printed by `systole token` (with or without `--short`) on a cluster member. Without it,
+    /// or with `-`, the token is read from standard input
+    #[arg(conflicts_with = "file")]
     token: Option<String>,
     /// Read the token from this file
     #[arg(long, value_name = "FILE")]
@@ -115,7 +117,7 @@ impl TokenSource {
     /// Returns the token as the operator gave it.
     fn text(&self) -> Result<String, Failure> {
         let text = match (self.token.as_deref(), &self.file) {
-            (Some("-"), _) => {
+            (Some("-"), _) | (None, None) => {
                 let input = std::io::stdin();
                 if input.is_terminal() {
                     // If standard error is closed, the prompt is not needed.
@@ -123,10 +125,16 @@ impl TokenSource {
                 }
                 read_first_line(input, "standard input")?
             }
-            (Some(token), _) => token.to_owned(),
+            (Some(token), _) => {
+                crate::process::hide_argument(token);
+                token.to_owned()
+            }
             (None, Some(file)) => read_token_file(file)?,
-            (None, None) => String::new(),
         };
+        if text.trim().is_empty() && self.file.is_none() {
+            let text = "no TOKEN was given: create one with `systole token` on a member";
+            return Err((CrmExit::USAGE, text.into()));
+        }
         Ok(text)
     }
 }
@@ -193,7 +201,8 @@ pub fn init(init: &InitArgs) -> ExitCode {
             init.node.check_matches(&config)?;
             return Ok(init.setup.report_unchanged(&config));
         }
-        let backup = init.history.as_deref().map(Archive::read).transpose()?;
+        let read = |file| Archive::read(file, &init.passphrase);
+        let backup = init.history.as_deref().map(read).transpose()?;
         let history = backup.map(|backup| backup.history).unwrap_or_default();
         let token = init.preshared_token()?;
         let mut addresses = init.node.addresses()?;
@@ -583,6 +592,21 @@ struct SetupReport<'a> {
     id: NodeId,
 }
 
+/// Points out an unused watchdog. It is not opened unasked, because that arms it.
+fn offer_watchdog(paths: &Paths) {
+    let is_unused = || NodeConfig::load(paths).is_ok_and(|it| it.watchdog.is_none());
+    if let Some(file) = paths.settings().filter(|_| paths.is_system())
+        && Path::new("/dev/watchdog").exists()
+        && is_unused()
+    {
+        crate::outcome::warn(&format!(
+            "this machine has a watchdog, which would reset it if it hangs. To use it, set \
+             device = \"/dev/watchdog\" under [watchdog] in {}, and run `systemctl restart systole`",
+            file.display()
+        ));
+    }
+}
+
 impl SetupArgs {
     /// Starts the node's unit, unless it is not installed or `--no-start` was given. Returns
     /// whether it was started.
@@ -591,6 +615,7 @@ impl SetupArgs {
         if should_start {
             systemd_unit::start(NODE_UNIT)?;
         }
+        offer_watchdog(&Paths::from_dir_or_env(dir));
         Ok(should_start)
     }
 

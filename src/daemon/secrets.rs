@@ -155,7 +155,7 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
     // The number of checks since the last change, and the number of consecutive syncs that left a
     // secret missing.
     let (mut checks, mut incomplete_syncs) = (0, 0);
-    let mut syncs = 0;
+    let (mut syncs, mut has_pruned) = (0, false);
     loop {
         let state = raft.local();
         // A witness gets no secrets, but its role may change.
@@ -170,8 +170,10 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
         let version = state.cib.version();
         let version = Some((version.admin_epoch, version.epoch));
         if last_version != version {
-            referenced = referenced_secrets(&state.cib);
-            referenced.extend(TokenRegistry::names(state.next_id.0));
+            let mut now = referenced_secrets(&state.cib);
+            now.extend(TokenRegistry::names(state.next_id.0));
+            has_pruned &= now == referenced;
+            referenced = now;
             (last_version, checks, incomplete_syncs) = (version, 0, 0);
         }
         let mut others: Vec<NodeId> = state
@@ -180,6 +182,10 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
             .filter(|it| it.id != me && it.role.runs_resources())
             .map(|it| it.id)
             .collect();
+        if !has_pruned && checks % CHECKS_PER_SYNC == 0 && raft.barrier().await.is_ok() {
+            let referenced = referenced_secrets(&raft.local().cib);
+            has_pruned = remove_deleted(&peers, &others, &dir, &referenced).await;
+        }
         let is_urgent = (1..=MAX_URGENT_SYNCS).contains(&incomplete_syncs);
         let due = checks % CHECKS_PER_SYNC == 0 || is_urgent;
         if due && !referenced.is_empty() && !others.is_empty() {
@@ -197,6 +203,52 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
         checks += 1;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
+}
+
+/// Removes the secrets whose deletion this node has missed: nothing refers to them, and no other
+/// member has them. Those of a deleted resource stay on all members, for an undo. Returns whether all
+/// members have responded.
+async fn remove_deleted(
+    peers: &Peers,
+    others: &[NodeId],
+    dir: &Path,
+    referenced: &[(String, String)],
+) -> bool {
+    // A new secret reaches the members one by one, and its reference follows.
+    let (store, until_ms) = (
+        dir.to_owned(),
+        wall_ms() - 2 * REQUEST_TIMEOUT.as_millis() as i64,
+    );
+    let stored = tokio::task::spawn_blocking(move || secrets::stored_before(&store, until_ms));
+    let mut unused = stored.await.unwrap_or_default();
+    unused.retain(|it| it.0 != OWNER && !referenced.contains(it));
+    if others.is_empty() {
+        return true;
+    }
+    for id in others {
+        if unused.is_empty() {
+            break;
+        }
+        let wanted = unused
+            .iter()
+            .cloned()
+            .map(|(rsc, param)| SecretVersionInfo {
+                rsc,
+                param,
+                since_ms: None,
+            });
+        let response =
+            request_from_member(peers, *id, SecretRequest::Newer(wanted.collect())).await;
+        let Ok(theirs) = response.and_then(|it| it.read::<SecretRequest>()) else {
+            return false;
+        };
+        unused.retain(|(rsc, param)| !theirs.iter().any(|it| (&it.rsc, &it.param) == (rsc, param)));
+    }
+    for (rsc, param) in unused {
+        tracing::info!(resource = %rsc, "removing the deleted secret {param} of {rsc}");
+        handle_request(dir.to_owned(), SecretRequest::Forget { rsc, param }).await;
+    }
+    true
 }
 
 /// Returns the resource and parameter names of all secrets that the configuration references.

@@ -8,6 +8,7 @@
 //! not at EOF.
 
 pub mod agent_script;
+mod arguments;
 mod control_group;
 pub mod fifo;
 mod launcher;
@@ -21,6 +22,7 @@ pub mod secrets;
 mod streams;
 mod usage;
 
+pub use arguments::hide_argument;
 pub use control_group::ControlGroup;
 #[doc(hidden)]
 pub use launcher::launch_if_called;

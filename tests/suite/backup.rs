@@ -234,3 +234,27 @@ fn failed_unmanaged_resource_does_not_prevent_a_full_shutdown() {
     let text = cluster.say(1, "crm cluster stop --all");
     assert!(text.contains("keep running: app"), "{text}");
 }
+
+#[test]
+fn encrypted_backup_shows_no_secret_and_needs_its_passphrase() {
+    let node = Node::start();
+    node.ok("crm -F configure primitive db ocf:systole:Dummy");
+    node.ok("crm resource secret db set passwd hunter22");
+    let path = |name: &str| node.dir.path().join(name).display().to_string();
+    let (file, right, wrong) = (path("backup"), path("right"), path("wrong"));
+    std::fs::write(&right, "correct horse\n").unwrap();
+    std::fs::write(&wrong, "battery staple\n").unwrap();
+    node.ok(&format!("backup {file} --passphrase-file {right}"));
+    let content = std::fs::read(&file).unwrap();
+    assert!(!String::from_utf8_lossy(&content).contains("hunter22"));
+
+    node.ok("crm resource secret db set passwd other");
+    let restore = format!("restore {file} --yes --replace");
+    assert_eq!(node.refused(&restore).0, 64);
+    let (code, text) = node.refused(&format!("{restore} --passphrase-file {wrong}"));
+    assert!(code == 65 && text.contains("another passphrase"), "{text}");
+    // As an editor on Windows saves it.
+    std::fs::write(&right, "\u{feff}correct horse\r\n").unwrap();
+    node.ok(&format!("{restore} --passphrase-file {right}"));
+    assert_eq!(node.ok("crm resource secret db show passwd"), "hunter22\n");
+}

@@ -11,7 +11,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use crate::loopback::{Node, SYSTOLE};
+use crate::loopback::{Node, SYSTOLE, free_address};
 
 /// The user `nobody`, whose group is configured as the test node's admin group.
 const NOBODY: u32 = 65534;
@@ -102,9 +102,10 @@ fn acls_restrict_the_admin_group() {
 fn join_token_can_be_read_from_stdin_or_file() {
     let node = Node::start();
     let token = node.ok("token --role learner");
+    let address = free_address().to_string();
     let join = |name: &str, how: &[&str], input: &str| {
         let mut child = Command::new(SYSTOLE)
-            .args(["join", "--name", name, "--address", "127.0.0.1:45405"])
+            .args(["join", "--name", name, "--address", &address])
             .args(how)
             .env("SYSTOLE_DIR", node.dir.path().join(name))
             .stdin(Stdio::piped())

@@ -282,7 +282,145 @@ fn an_agent_that_cannot_be_run_stops_nothing() {
             .count()
             >= 2
     });
+    node.ok("crm resource refresh app");
+    until("two probes", || {
+        node.log().matches("app_monitor_0: could not run").count() >= 2
+    });
     assert!(!node.ok("cibadmin -Q").contains("fail-count"));
+
+    node.ok("crm resource stop app");
+    set_mode(&agent, 0o755);
+    until("the stop", || node.log().contains("app_stop_0 on n1: OK"));
+}
+
+#[test]
+fn a_misspelt_name_is_refused() {
+    let node = unfenced_node();
+    node.ok("crm -w configure primitive a ocf:systole:Dummy");
+    for line in [
+        "crm_attribute -n maintenance_mode -v true",
+        "crm resource meta a set is-manged false",
+    ] {
+        let (code, error) = node.refused(line);
+        assert!(
+            code == 78 && error.contains("did you mean"),
+            "{line}: {error}"
+        );
+    }
+    node.ok("crm resource meta a set owner-team storage");
+}
+
+/// Its validation and its monitor reveal the private parameter.
+const INDISCREET_AGENT: &str = r#"#!/bin/sh
+case "$1" in
+meta-data) echo '<resource-agent name="chatty"><parameters><parameter name="pin" private="1"/></parameters>
+<actions><action name="start"/><action name="validate-all"/></actions></resource-agent>' ;;
+validate-all | start) echo "ocf-exit-reason:cannot use $OCF_RESKEY_pin" >&2; exit 1 ;;
+monitor) exit 7 ;;
+esac
+"#;
+
+#[test]
+fn no_output_contains_a_secret_of_any_field() {
+    let node = unfenced_node();
+    let agent = install_agent(&node, ":").with_file_name("chatty");
+    fs::write(&agent, INDISCREET_AGENT).expect("writable");
+    set_mode(&agent, 0o755);
+    let file = node.dir.path().join("secrets.crm");
+    let text = r#"node n1 attributes api_key=HIDEnode utilization token=4711
+        property site: db_password=HIDEproperty
+        rsc_defaults more: password=HIDEdefault
+        op_defaults secret=HIDEopdefault
+        rsc_template base ocf:systole:Dummy params passwd=HIDEtemplate
+        primitive power stonith:fence_hook params hook=/bin/true password=HIDEdevice meta target-role=Stopped
+        primitive chatty ocf:vendor:chatty params pin=HIDEprivate meta admin_pass=HIDEmeta
+        primitive share ocf:systole:Dummy params fake="//u:x@h,password=HIDEmount" op monitor interval=5s op_params token=HIDEop
+        group all share params passphrase=HIDEgroup
+        alert chat /bin/true attributes webhook_header="X-Key: HIDEheader" to "http://127.0.0.1:1/HIDEurl" to root"#;
+    fs::write(&file, text.replace("\n        ", "\n")).expect("writable");
+    let load = format!("crm -F configure load update {}", file.display());
+    let output = |line: &str| {
+        let output = node.run(&Vec::from_iter(line.split(' ')));
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    let mut outputs = vec![(
+        load.clone(),
+        output(&format!("{load} --dry-run")) + &output(&load),
+    )];
+    until("the failure", || {
+        output("crm status").contains("cannot use")
+    });
+    for line in [
+        "crm status",
+        "crm status --json",
+        "crm doctor",
+        "crm doctor --json",
+        "crm configure show",
+        "crm configure show xml",
+        "crm configure show --json",
+        "crm node show",
+        "crm explain",
+        "crm explain chatty",
+        "crm history log",
+        "crm cib log",
+        "crm cib undo --dry-run",
+        "crm drill",
+    ] {
+        outputs.push((line.into(), output(line)));
+    }
+    outputs.push(("the log".into(), node.log()));
+    for (line, text) in outputs {
+        assert!(!text.contains("Usage:"), "{line}: {text}");
+        assert_eq!(text.lines().find(|it| it.contains("HIDE")), None, "{line}");
+    }
+
+    // What is shown can be loaded again, and changes no secret.
+    let before = node.ok("cibadmin -Q -o configuration");
+    fs::write(&file, node.ok("crm configure show")).expect("writable");
+    node.ok(&load);
+    assert_eq!(node.ok("cibadmin -Q -o configuration"), before);
+}
+
+#[test]
+fn a_token_argument_leaves_the_process_list() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let generated = std::process::Command::new(env!("CARGO_BIN_EXE_systole"))
+        .args(["token", "generate"])
+        .arg(listener.local_addr().expect("bound").to_string())
+        .output()
+        .expect("it runs");
+    let token = String::from_utf8(generated.stdout).expect("text");
+    let token = token.lines().next().expect("a token");
+    let mut join = std::process::Command::new(env!("CARGO_BIN_EXE_systole"))
+        .args(["join", "--wait=60s", token, "--dir"])
+        .arg(dir.path())
+        .spawn()
+        .expect("it runs");
+    let _connection = listener.accept().expect("it connects");
+    let listed = fs::read_to_string(format!("/proc/{}/cmdline", join.id()));
+    join.kill().and_then(|()| join.wait()).expect("ours");
+    let listed = listed.expect("it is waiting");
+    assert!(
+        listed.contains("join") && !listed.contains(token),
+        "{listed}"
+    );
+}
+
+#[test]
+fn a_stop_that_costs_quorum_is_refused() {
+    let cluster = Cluster::empty().with_nodes(3);
+    cluster.say(1, "crm -w configure property stonith-enabled=false");
+    cluster.say(1, "crm -w configure primitive a ocf:systole:Dummy");
+    assert!(cluster.run(3, &["stop"]).0);
+    for words in [&["stop"][..], &["crm", "cluster", "stop"]] {
+        let (has_stopped, text) = cluster.run(2, words);
+        assert!(
+            !has_stopped && text.contains("nothing was stopped"),
+            "{text}"
+        );
+    }
+    assert!(cluster.run(2, &["stop", "--yes"]).0);
 }
 
 #[test]

@@ -66,18 +66,13 @@ pub(crate) fn load_without_secrets(
     Ok(notes)
 }
 
-fn is_secret_pair(secrets: &SecretMasker, element: &Element) -> bool {
-    let pair = element.get("name").zip(element.get("value"));
-    pair.is_some_and(|(name, value)| secrets.hides(name, value))
-}
-
 fn secret_pairs<'e>(
     secrets: &SecretMasker,
     configuration: &'e Element,
 ) -> impl Iterator<Item = &'e Element> {
     configuration
         .descendants()
-        .filter(|it| is_secret_pair(secrets, it))
+        .filter(|it| secrets.hides_value_of(it))
 }
 
 /// Returns each element that makes the policy engine read a secret, as the secret's name and the
@@ -108,7 +103,7 @@ fn restore_secrets(
     current: &BTreeMap<&str, &Element>,
     ignored: &mut BTreeSet<String>,
 ) {
-    if is_secret_pair(secrets, element) {
+    if secrets.hides_value_of(element) {
         if element.get("value") != Some(MASK) {
             ignored.extend(element.get("name").map(str::to_owned));
         }

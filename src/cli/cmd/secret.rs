@@ -25,6 +25,7 @@ use crate::{
 /// Returns the argument or, for `-`, the first line of standard input, which no process list shows.
 fn read_value(argument: &str) -> Result<String, Failure> {
     if argument != "-" {
+        crate::process::hide_argument(argument);
         return Ok(argument.to_owned());
     }
     let line = std::io::stdin().lines().next().transpose()?;

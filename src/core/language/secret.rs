@@ -67,6 +67,10 @@ fn agent_of(resource: &Element) -> Option<AgentName> {
     ))
 }
 
+fn is_hidden_recipient(value: &str) -> bool {
+    value.contains("://") || value == MASK
+}
+
 /// Values shorter than this are not masked in free text, where they would match by chance.
 const MIN_SECRET_LEN: usize = 3;
 
@@ -159,6 +163,16 @@ impl SecretMasker {
             && (self.is_secret(name) || embedded_secrets(value).next().is_some())
     }
 
+    /// Whether this element's value is masked. The URL of a webhook is its credential.
+    #[doc(hidden)]
+    pub fn hides_value_of(&self, element: &Element) -> bool {
+        match (element.get("name"), element.get("value")) {
+            (Some(name), Some(value)) => self.hides(name, value),
+            (None, Some(value)) => element.is("recipient") && is_hidden_recipient(value),
+            (_, None) => false,
+        }
+    }
+
     /// Also masks names that match this glob pattern.
     pub fn add_pattern(&mut self, glob: &str) -> Result<(), String> {
         let pattern = Pattern::new(glob).map_err(|error| format!("{glob:?}: {error}"))?;
@@ -189,10 +203,7 @@ impl SecretMasker {
     }
 
     fn mask(&self, element: &mut Element) {
-        let is_secret = |pair: &Element| match (pair.get("name"), pair.get("value")) {
-            (Some(name), Some(value)) => self.hides(name, value),
-            _ => false,
-        };
+        let is_secret = |it: &Element| self.hides_value_of(it);
         if is_secret(element) {
             element.set("value", MASK);
         }
@@ -262,8 +273,46 @@ pub fn unmask(element: &mut Element, former: Option<&Element>) -> Result<(), Str
         };
         element.set("value", value);
     }
+    if element.is("alert") {
+        unmask_recipients(element, former)?;
+    }
     let mut children = element.children_mut();
     children.try_for_each(|child| unmask(child, former))
+}
+
+/// Masked recipients look alike, so they are matched by position, and only if none was added or removed.
+fn unmask_recipients(alert: &mut Element, former: Option<&Element>) -> Result<(), String> {
+    let hidden = |alert: &Element| -> Vec<String> {
+        let values = alert
+            .children_named("recipient")
+            .filter_map(|it| it.get("value"));
+        values
+            .filter(|it| is_hidden_recipient(it))
+            .map(str::to_owned)
+            .collect()
+    };
+    let id = alert.id().unwrap_or_default().to_owned();
+    let former = former.and_then(|it| {
+        Some(it)
+            .filter(|it| it.id() == Some(&id))
+            .or(it.find_id(&id))
+    });
+    let (old, new) = (former.map(hidden).unwrap_or_default(), hidden(alert));
+    if !new.iter().any(|it| it == MASK) {
+        return Ok(());
+    }
+    // Further recipients may follow the masked ones.
+    if new.len() < old.len() || new[old.len()..].iter().any(|it| it == MASK) {
+        return Err(format!("a recipient of {id}"));
+    }
+    let is_hidden =
+        |it: &&mut Element| it.is("recipient") && it.get("value").is_some_and(is_hidden_recipient);
+    for (recipient, value) in alert.children_mut().filter(is_hidden).zip(&old) {
+        if recipient.get("value") == Some(MASK) {
+            recipient.set("value", value);
+        }
+    }
+    Ok(())
 }
 
 /// Returns the value with this name, if it is unambiguous.

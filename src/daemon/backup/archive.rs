@@ -1,5 +1,6 @@
 //! The backup file: the line `systole-backup FORMAT SHA256`, followed by the JSON document that the
-//! digest covers.
+//! digest covers. With the format `1-encrypted`, the document is [encrypted](super::encryption), and
+//! the digest covers the result.
 
 use std::fmt;
 use std::fs::File;
@@ -9,6 +10,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::encryption::{Passphrase, PassphraseSource};
 use super::io_failure;
 use crate::cib::Cib;
 use crate::outcome::Failure;
@@ -21,6 +23,7 @@ use crate::xml::Limits;
 const MAGIC: &str = "systole-backup ";
 /// The format that this release reads and writes.
 const FORMAT: u32 = 1;
+const ENCRYPTED_SUFFIX: &str = "-encrypted";
 /// Read limit, far above the size of the largest CIB with its history.
 const MAX_BYTES: u64 = 512 << 20;
 
@@ -40,29 +43,32 @@ pub(crate) struct Archive {
 
 impl Archive {
     /// Reads and verifies a backup.
-    pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
-        let mut bytes = Vec::new();
-        let read = File::open(path).and_then(|mut file| {
-            // Check the start of the file first: a file given by mistake may be a huge disk image.
-            (&mut file)
-                .take(MAGIC.len() as u64)
-                .read_to_end(&mut bytes)?;
-            match bytes == MAGIC.as_bytes() {
-                true => file.take(MAX_BYTES).read_to_end(&mut bytes),
-                false => Ok(0),
-            }
-        });
-        read.map_err(|e| io_failure("read", path, e))?;
-        Self::decode(&bytes).map_err(|why| (CrmExit::DATA, format!("{} {why}", path.display())))
+    pub(crate) fn read(path: &Path, passphrase: &PassphraseSource) -> Result<Self, Failure> {
+        let invalid = |why: String| (CrmExit::DATA, format!("{} {why}", path.display()));
+        let bytes = read_file(path)?;
+        match unwrap(&bytes).map_err(invalid)? {
+            Body::Plain(document) => Self::parse(document),
+            Body::Encrypted(data) => match passphrase.for_reading()?.decrypt(data) {
+                Some(document) => Self::parse(&document),
+                None => Err("has another passphrase".into()),
+            },
+        }
+        .map_err(invalid)
     }
 
     /// Writes the backup to the directory `scratch`, reads it back, and only then moves it to
     /// `path`. The file is readable only by its owner.
-    pub(super) fn write(&self, path: &Path, scratch: &Path) -> Result<(), Failure> {
+    pub(super) fn write(
+        &self,
+        path: &Path,
+        scratch: &Path,
+        passphrase: Option<&Passphrase>,
+    ) -> Result<(), Failure> {
         let failed = |e| io_failure("write", path, e);
         let draft = scratch.join("backup");
-        crate::files::replace(&draft, self.encode().as_bytes()).map_err(failed)?;
-        if Self::read(&draft)? != *self {
+        let bytes = self.encode(passphrase);
+        crate::files::replace(&draft, &bytes).map_err(failed)?;
+        if read_file(&draft)? != bytes || Self::parse(&self.document()).as_ref() != Ok(self) {
             let text = format!("failed to write {}: verification failed", path.display());
             return Err((CrmExit::IO, text));
         }
@@ -75,33 +81,25 @@ impl Archive {
         Cib::parse(&self.cib, &Limits::STORED).map_err(|e| (CrmExit::DATA, e.to_string()))
     }
 
-    fn encode(&self) -> String {
-        let body = serde_json::to_string(self).expect("our types have only string map keys") + "\n";
-        format!("{MAGIC}{FORMAT} {}\n{body}", sha256(&body))
+    fn document(&self) -> Vec<u8> {
+        let text = serde_json::to_string(self).expect("our types have only string map keys");
+        (text + "\n").into_bytes()
     }
 
-    /// Decodes a backup. The error continues a sentence that starts with the file name.
-    fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let damaged = |why: &str| format!("is damaged ({why}): use another copy");
-        let rest = bytes.strip_prefix(MAGIC.as_bytes());
-        let rest = rest.ok_or("is not a file written by `systole backup`")?;
-        let text = std::str::from_utf8(rest).map_err(|_| damaged("it is not valid UTF-8"))?;
-        let (header, body) = text.split_once('\n').unwrap_or((text, ""));
-        let (format, digest) = header.split_once(' ').unwrap_or((header, ""));
-        if format != FORMAT.to_string() {
-            return Err(match format.parse::<u32>() {
-                Ok(format) if format > FORMAT => {
-                    format!("has format {format}, which requires a newer release")
-                }
-                _ => damaged("its header is invalid"),
-            });
-        }
-        if digest != sha256(body) {
-            return Err(damaged("its checksum does not match"));
-        }
+    fn encode(&self, passphrase: Option<&Passphrase>) -> Vec<u8> {
+        let (suffix, body) = match passphrase {
+            Some(it) => (ENCRYPTED_SUFFIX, it.encrypt(self.document())),
+            None => ("", self.document()),
+        };
+        let header = format!("{MAGIC}{FORMAT}{suffix} {}\n", sha256(&body));
+        [header.into_bytes(), body].concat()
+    }
+
+    /// The error continues a sentence that starts with the file name.
+    fn parse(document: &[u8]) -> Result<Self, String> {
         // Discard the parser's error message, which could quote a secret.
         let archive: Self =
-            serde_json::from_str(body).map_err(|_| damaged("its contents are invalid"))?;
+            serde_json::from_slice(document).map_err(|_| damaged("its contents are invalid"))?;
         let cib = archive.parse_cib().map_err(|(_, why)| damaged(&why))?;
         if cib.configuration().is_none() {
             return Err(damaged("it has no configuration"));
@@ -128,8 +126,60 @@ impl fmt::Display for Archive {
     }
 }
 
-fn sha256(text: &str) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|mut file| {
+        // Check the start of the file first: a file given by mistake may be a huge disk image.
+        (&mut file)
+            .take(MAGIC.len() as u64)
+            .read_to_end(&mut bytes)?;
+        match bytes == MAGIC.as_bytes() {
+            true => file.take(MAX_BYTES).read_to_end(&mut bytes),
+            false => Ok(0),
+        }
+    });
+    read.map_err(|e| io_failure("read", path, e))?;
+    Ok(bytes)
+}
+
+/// What follows the header.
+enum Body<'a> {
+    Plain(&'a [u8]),
+    Encrypted(&'a [u8]),
+}
+
+/// Checks the header and the digest. The error continues a sentence that starts with the file name.
+fn unwrap(bytes: &[u8]) -> Result<Body<'_>, String> {
+    let rest = bytes.strip_prefix(MAGIC.as_bytes());
+    let rest = rest.ok_or("is not a file written by `systole backup`")?;
+    let mut lines = rest.splitn(2, |byte| *byte == b'\n');
+    let header = String::from_utf8_lossy(lines.next().unwrap_or_default());
+    let body = lines.next().unwrap_or_default();
+    let (format, digest) = header.split_once(' ').unwrap_or((&header, ""));
+    let (format, wrapped) = match format.strip_suffix(ENCRYPTED_SUFFIX) {
+        Some(format) => (format, Body::Encrypted(body)),
+        None => (format, Body::Plain(body)),
+    };
+    if format != FORMAT.to_string() {
+        return Err(match format.parse::<u32>() {
+            Ok(format) if format > FORMAT => {
+                format!("has format {format}, which requires a newer release")
+            }
+            _ => damaged("its header is invalid"),
+        });
+    }
+    if digest != sha256(body) {
+        return Err(damaged("its checksum does not match"));
+    }
+    Ok(wrapped)
+}
+
+fn damaged(why: &str) -> String {
+    format!("is damaged ({why}): use another copy")
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
     let bytes = digest.as_ref().iter();
     bytes.map(|byte| format!("{byte:02x}")).collect()
 }
@@ -148,17 +198,20 @@ mod tests {
             secrets: Vec::new(),
             history: Vec::new(),
         };
-        let bytes = archive.encode().into_bytes();
-        assert!(Archive::decode(&bytes).is_ok_and(|read| read == archive));
+        let bytes = archive.encode(None);
+        let Ok(Body::Plain(document)) = unwrap(&bytes) else {
+            panic!("the file is rejected");
+        };
+        assert!(Archive::parse(document).is_ok_and(|read| read == archive));
         for at in 0..bytes.len() {
-            assert!(Archive::decode(&bytes[..at]).is_err(), "cut at {at}");
+            assert!(unwrap(&bytes[..at]).is_err(), "cut at {at}");
             for bit in 0..8 {
                 let mut flipped = bytes.clone();
                 flipped[at] ^= 1 << bit;
-                assert!(Archive::decode(&flipped).is_err(), "bit {bit} of {at}");
+                assert!(unwrap(&flipped).is_err(), "bit {bit} of {at}");
             }
         }
-        let newer = Archive::decode(b"systole-backup 2 x\n").err();
+        let newer = unwrap(b"systole-backup 2 x\n").err();
         assert!(newer.is_some_and(|why| why.contains("newer release")));
     }
 }

@@ -11,7 +11,7 @@ use systole_admin::ops::configuration::ConfigSession;
 use systole_admin::ops::load::{self, InputFormat, LoadInput, LoadMode};
 
 use super::nodes::NodeMap;
-use super::{Archive, missing_secrets, node_paths, read_secrets};
+use super::{Archive, PassphraseSource, missing_secrets, node_paths, read_secrets};
 use crate::cib::config::options;
 use crate::cib::{Cib, Command, Op, upgrade};
 use crate::outcome::{Failure, admin_failure, run_and_report, warn};
@@ -43,6 +43,8 @@ pub struct RestoreArgs {
     /// Check everything, but change nothing
     #[arg(short = 'n', long)]
     dry_run: bool,
+    #[command(flatten)]
+    passphrase: PassphraseSource,
 }
 
 fn parse_rename(text: &str) -> Result<(String, String), &'static str> {
@@ -55,7 +57,7 @@ fn parse_rename(text: &str) -> Result<(String, String), &'static str> {
 /// Restores a backup.
 pub fn restore(args: &RestoreArgs) -> ExitCode {
     run_and_report("restore", || {
-        let archive = Archive::read(&args.file)?;
+        let archive = Archive::read(&args.file, &args.passphrase)?;
         let paths = node_paths(args.dir.as_deref());
         let daemon = &mut *access::connect_to_socket(paths.socket.clone());
         let current = daemon.deciding().map_err(admin_failure)?;

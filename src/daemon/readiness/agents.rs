@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::executor::run_masked;
 use systole_admin::analysis::readiness::{Candidate, candidates};
 use systole_admin::masking::masker_for;
 use systole_cluster::readiness::{
     DeviceTest, DeviceTester, Fault, FaultKind, FencingCoverage, recorded_faults,
 };
-use systole_core::language::secret::mask_values;
+use systole_core::language::secret::{SecretMasker, mask_values};
 use systole_host::health_check::HealthCheck;
 use tokio::sync::{Mutex, oneshot};
 
@@ -186,17 +187,45 @@ impl Inspection {
             faults.extend(earlier.iter().filter(applies).cloned());
             return faults;
         }
+        faults.extend(
+            self.validate_all(&cib, &resources, baseline, is_cancelled)
+                .await,
+        );
+        let known = recorded_faults(self.cib.status());
+        faults
+            .iter_mut()
+            .for_each(|it| it.discount(known.iter().map(|it| &it.1)));
+        faults.extend(self.test_devices(&cib, &devices, is_cancelled).await);
+        faults
+    }
+
+    /// Validates each distinct definition once. The result for a healthy resource is its baseline.
+    async fn validate_all(
+        &self,
+        cib: &Cib,
+        resources: &[Candidate],
+        baseline: &mut Baseline,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Vec<Fault> {
         let stop = async || await_cancellation(is_cancelled).await;
         let sandbox = Sandbox::new(&self.agent_env, cib.clone());
+        let is_change = matches!(self.scope, Scope::Change { .. });
+        let mut faults = Vec::new();
         let (mut offers, mut results) = (BTreeMap::new(), BTreeMap::new());
         for it in resources.iter().take_while(|_| !is_cancelled()) {
             let agent = it.agent.to_string();
             if !offers.contains_key(&agent) {
-                offers.insert(agent.clone(), self.offers_validation(&it.agent).await);
+                offers.insert(agent.clone(), self.validation_masker(&it.agent).await);
             }
             let key = (agent, &it.params, &it.meta, it.dependency);
-            if offers[&key.0] && !results.contains_key(&key) {
-                results.insert(key.clone(), self.validate(it, &sandbox, stop()).await);
+            if let Some(masker) = offers[&key.0]
+                .as_ref()
+                .filter(|_| !results.contains_key(&key))
+            {
+                results.insert(
+                    key.clone(),
+                    self.validate(it, masker, &sandbox, stop()).await,
+                );
             }
             let (cause, mut kind) = (results.get(&key).cloned().flatten(), FaultKind::Validation);
             if !is_change && self.is_healthy_here(&it.id) && !is_cancelled() {
@@ -205,11 +234,6 @@ impl Inspection {
             }
             faults.extend(cause.map(|cause| Fault::new(kind, &it.id, &cause)));
         }
-        let known = recorded_faults(self.cib.status());
-        faults
-            .iter_mut()
-            .for_each(|it| it.discount(known.iter().map(|it| &it.1)));
-        faults.extend(self.test_devices(&cib, &devices, is_cancelled).await);
         faults
     }
 
@@ -300,20 +324,23 @@ impl Inspection {
         !self.active.contains(id) && matches!(result, Some(("stop", "0") | ("monitor", "7")))
     }
 
-    async fn offers_validation(&self, agent: &AgentName) -> bool {
+    /// Returns the masker for an agent's output, if the agent can validate.
+    async fn validation_masker(&self, agent: &AgentName) -> Option<SecretMasker> {
         if agent.standard() != Standard::Ocf {
-            return false;
+            return None;
         }
-        let text = driver::metadata_text(&self.agent_env, agent)
-            .await
-            .unwrap_or_default();
-        metadata::parse(&text).is_ok_and(|it| it.actions.iter().any(|it| it == VALIDATE))
+        let text = driver::metadata_text(&self.agent_env, agent).await.ok()?;
+        let described = metadata::parse(&text).ok()?;
+        let private = described.parameters.iter().filter(|it| it.private);
+        let masker = SecretMasker::with_private_names(private.map(|it| it.name.as_str()));
+        (described.actions.iter().any(|it| it == VALIDATE)).then_some(masker)
     }
 
     /// Returns why the agent rejects the resource, unless a failover might bring what is missing.
     async fn validate(
         &self,
         resource: &Candidate,
+        masker: &SecretMasker,
         sandbox: &Sandbox<'_>,
         stop: impl Future<Output = ()>,
     ) -> Option<String> {
@@ -343,8 +370,7 @@ impl Inspection {
             true => &self.agent_env,
             false => sandbox.environment(),
         };
-        let (outcome, output) =
-            driver::run_agent_with_output(agent_env, call, None, None, stop).await;
+        let (outcome, output) = run_masked(agent_env, call, masker, None, None, None, stop).await;
         let printed = format!("{}\n{}", output.stdout(), output.stderr());
         let is_rejected = match outcome.rc {
             OcfExit::OK | OcfExit::UNIMPLEMENTED | OcfExit::NOT_RUNNING => false,

@@ -11,6 +11,7 @@ use nix::sys::socket::SockaddrStorage;
 use systole_admin::analysis::doctor::inspection::{find_program, required_program};
 use systole_admin::analysis::readiness::Candidate;
 use systole_cluster::readiness::{Fault, FaultKind, UnitReport, inspect_units};
+use systole_host::health_check::HealthCheck;
 
 use crate::executor::agent::find::{self, AgentLookupError};
 use crate::executor::agent::{AgentEnvironment, systemd};
@@ -41,6 +42,14 @@ pub(super) async fn check(
             .iter()
             .filter_map(|it| super::mistakes::check_operations(it, members)),
     );
+    for it in resources {
+        let checks = (it.health_checks.iter()).filter_map(|it| it.parse::<HealthCheck>().ok());
+        let programs = checks.filter_map(|check| check.missing_program().map(str::to_owned));
+        for program in programs.filter(|program| is_missing(agent_env, it, program)) {
+            let cause = format!("its health check {program} is not installed, and is skipped");
+            faults.push(Fault::new(FaultKind::Misconfigured, &it.id, &cause));
+        }
+    }
     for it in others {
         let found = check_software(agent_env, it).or_else(|| {
             let secret = secrets::resolve(&agent_env.secrets, &it.id, &mut it.params.clone());

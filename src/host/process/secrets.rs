@@ -105,6 +105,29 @@ pub fn since_ms(secrets: &Path, rsc: &str, param: &str) -> Option<i64> {
     })
 }
 
+/// Returns the resource and parameter of each secret that the cluster stored before `until_ms`.
+/// Manually created ones are left out. Blocks on the disk.
+pub fn stored_before(secrets: &Path, until_ms: i64) -> Vec<(String, String)> {
+    let names_in = |dir: &Path| -> Vec<String> {
+        let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+        entries
+            .filter_map(|it| it.file_name().into_string().ok())
+            .collect()
+    };
+    let mut all = Vec::new();
+    for rsc in names_in(secrets) {
+        for param in names_in(&secrets.join(&rsc)) {
+            let since_ms = Secret::read(secrets, &rsc, &param).and_then(|it| it.since_ms);
+            all.extend(
+                since_ms
+                    .filter(|it| *it < until_ms)
+                    .map(|_| (rsc.clone(), param)),
+            );
+        }
+    }
+    all
+}
+
 /// Deletes a secret and its companion files.
 ///
 /// # Errors
