@@ -5,6 +5,7 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, symlink};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::{Duration, UNIX_EPOCH};
 
 use systole_admin::{access, failure::Failure};
@@ -28,6 +29,9 @@ const RESTORED: &str = "restored.xml";
 const PAUSE: Duration = Duration::from_millis(200);
 /// The package with Pacemaker's tools may be installed later.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// Why this daemon has not loaded a restored `cib.xml`.
+pub(super) static REFUSED_RESTORE: OnceLock<String> = OnceLock::new();
 
 fn directory(paths: &Paths) -> PathBuf {
     paths.data.join("cib")
@@ -141,10 +145,13 @@ pub(super) fn load_restored<T: Send + 'static>(
             {
                 return false;
             }
-            Err(it) => tracing::error!(
-                "the restored cib.xml is not loaded, but kept as {PACEMAKER_DIR}/restored.old: {}",
-                it.message
-            ),
+            Err(it) => {
+                let text = format!(
+                    "the restored cib.xml is not loaded, but kept as {PACEMAKER_DIR}/restored.old: {}",
+                    it.message
+                );
+                tracing::error!("{}", REFUSED_RESTORE.get_or_init(|| text));
+            }
             Ok(()) => tracing::info!("the restored cib.xml is loaded, or has no changes"),
         }
         fs::rename(&file, file.with_extension("old")).is_ok() || !file.exists()

@@ -170,7 +170,8 @@ impl AdminService for Service {
         admin_group: &str,
         request: &AdminRequest,
     ) -> Result<Caller, String> {
-        self.web_auth.registry.admit(token, admin_group, request)
+        let caller = self.web_auth.registry.admit(token, admin_group, request)?;
+        web_auth::limit_to_account(token, caller, admin_group)
     }
 
     async fn admin(

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use super::outcome::{rpc_failure, run_and_report};
+use super::outcome::{Failure, rpc_failure, run_and_report};
 use crate::process::{self, ProcessExit, ProcessSpec};
 use crate::raft::{Level, UPGRADE_STEP};
-use crate::rpc::{self, AdminRequest, AdminResponse, Paths};
+use crate::rpc::{self, AdminRequest, AdminResponse, ClusterRequest, Paths, Question as _};
 use crate::terms::CrmExit;
 
 const COMMAND: &str = "check-settings";
@@ -26,6 +26,9 @@ pub struct CheckSettingsArgs {
     /// Node directory. Default: /var/lib/systole and /run/systole
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
+    /// Also fail if the running daemon would refuse a reload, or not apply a setting in one
+    #[arg(long, conflicts_with = "file")]
+    reload: bool,
     /// A file to check as systole.toml. Default: the files that this node uses
     file: Option<PathBuf>,
 }
@@ -50,8 +53,23 @@ pub fn check_settings(args: &CheckSettingsArgs) -> ExitCode {
             })?;
             check_running_level(&paths).map_err(|why| (CrmExit::CONFIG, why))?;
         }
+        if args.reload {
+            check_reload(&paths)?;
+        }
         Ok(String::new())
     })
+}
+
+/// Fails only on a refusal. A daemon that does not respond makes the same checks on the signal.
+fn check_reload(paths: &Paths) -> Result<(), Failure> {
+    let request = ClusterRequest::CheckReload.request();
+    match rpc::call_blocking(&paths.socket, &request, CHECK_TIMEOUT) {
+        Ok(AdminResponse::Failed { exit, message }) if exit == CrmExit::UNSAFE => Err((
+            exit,
+            format!("the daemon cannot be reloaded now: {message}"),
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Fails if a daemon is running in a cluster that this release could not rejoin.

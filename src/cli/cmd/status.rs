@@ -280,6 +280,8 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         lines.extend(watchdog.map(|text| format!("  * {text}")));
         let settings = cluster.more["settings_problem"].as_str();
         lines.extend(settings.map(|why| format!("  * INVALID SETTINGS on this node: {why}")));
+        let restore = cluster.more["refused_restore"].as_str();
+        lines.extend(restore.map(|why| format!("  * RESTORE REFUSED on this node: {why}")));
         lines.extend(repeating_actions_warning(cluster).map(|text| format!("  * {text}")));
         let failure = cluster.more["coordinator"]["plan_failure"].as_str();
         lines.extend(failure.map(|why| format!("  * POLICY ENGINE FAILED on this node: {why}")));

@@ -107,11 +107,13 @@ enum Setting {
 /// Whether nobody has configured anything since the cluster was created.
 fn is_new_cluster(state: &State) -> bool {
     let is_empty = |name| (state.cib.section(name)).is_none_or(|it| it.children().next().is_none());
+    // The coordinator may have written this option first.
+    let options = state.cib.section("crm_config").into_iter();
+    let mut names = (options.flat_map(Element::descendants)).filter_map(|it| it.get("name"));
     state.members.len() == 1
-        && state.history.entries().nth(1).is_none()
-        && ["crm_config", "resources", "rsc_defaults"]
-            .into_iter()
-            .all(is_empty)
+        && state.history.entries().nth(2).is_none()
+        && ["resources", "rsc_defaults"].into_iter().all(is_empty)
+        && names.all(|name| name == "have-watchdog")
 }
 
 /// The set has the id that the crm shell uses, so that `rsc_defaults` statements update it.

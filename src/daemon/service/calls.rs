@@ -7,8 +7,9 @@ use crate::clock::Mono;
 use crate::outcome::Failure;
 use crate::rpc::{
     AccessGrant, AdminCall, AdminRequest, AdminResponse, Caller, ClusterRequest,
-    HealthReportRequest, InputsRequest, NodeInputsRequest, NodeReportPartRequest, PeerCall,
-    PeerResponse, Question, RedeemLoginCode, ReportPartRequest, SecretRequest, WebAuthRequest,
+    HealthReportRequest, InputsRequest, NodeConfig, NodeInputsRequest, NodeReportPartRequest,
+    PeerCall, PeerResponse, Question, RedeemLoginCode, ReportPartRequest, SecretRequest,
+    WebAuthRequest,
 };
 use crate::terms::{CrmExit, NodeId};
 use crate::{attributes, fencer};
@@ -107,11 +108,31 @@ impl Service {
         let text =
             match serde_json::from_value(body).map_err(|e| (CrmExit::USAGE, e.to_string()))? {
                 ClusterRequest::ExpectVotes(votes) => self.expect_votes(votes, user).await?,
+                ClusterRequest::CheckReload => {
+                    let checked = self.check_reload().await;
+                    checked
+                        .map(|()| String::new())
+                        .map_err(|why| (CrmExit::UNSAFE, why))?
+                }
                 ClusterRequest::Rename { node, name } => {
                     self.rename(node.as_deref(), &name, user).await?
                 }
             };
         json_response::<ClusterRequest>(&text)
+    }
+
+    async fn check_reload(&self) -> Result<(), String> {
+        let (paths, running) = (self.web_auth.paths.clone(), self.common.config.clone());
+        let check_files = move || {
+            let next = NodeConfig::load(&paths).map_err(|e| e.to_string())?;
+            match next.watchdog == running.watchdog && next.sbd == running.sbd {
+                true => Ok(()),
+                false => {
+                    Err("a change of [watchdog] or [sbd] needs `systemctl restart systole`".into())
+                }
+            }
+        };
+        crate::progress::check_restart(&self.raft, &self.presence, check_files).await
     }
 
     async fn query_fencer(

@@ -97,6 +97,7 @@ impl Service {
             "disk_free_mib": crate::diagnostics::free_mib(self.executor.agent_environment()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
             "settings_problem": crate::settings::last_problem(),
+            "refused_restore": crate::cib_files::REFUSED_RESTORE.get(),
             "two_node": self.two_node_status(),
             "pair_mode": pair::is_enabled(&self.raft.local().cib),
             "quorum_override": crate::raft::is_quorum_overridden(&self.raft),

@@ -19,6 +19,8 @@ pub enum ClusterRequest {
         /// The new name.
         name: String,
     },
+    /// Fail with `UNSAFE` if this node's daemon would refuse a reload.
+    CheckReload,
 }
 
 impl Question<AdminRequest> for ClusterRequest {
