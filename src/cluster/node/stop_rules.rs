@@ -150,7 +150,8 @@ impl StopRules {
     /// the resource is not contained and that none of its dependents are running yet.
     pub(crate) fn initial_commitment(&self, resource: &str) -> Option<ExpiryCommitment> {
         let rule = self.rules.get(&RscId::from(resource))?;
-        Some(self.commitment(rule, rule.own_budget_ms(false), rule.removals))
+        // No process can have escaped yet.
+        Some(self.commitment(rule, true, rule.own_budget_ms(false), rule.removals))
     }
 
     /// Returns the resources that the cluster manages on this node.
@@ -194,7 +195,8 @@ impl StopRules {
             let mut end = before.copied().max().unwrap_or(0);
             if let Some(is_contained) = contained.get(id.as_str()) {
                 end += rule.own_budget_ms(*is_contained);
-                commitments.insert(id.clone(), self.commitment(rule, end, addresses));
+                let commitment = self.commitment(rule, *is_contained, end, addresses);
+                commitments.insert(id.clone(), commitment);
             }
             if end > 0 {
                 done_by.insert(id, end);
@@ -211,7 +213,13 @@ impl StopRules {
         commitments
     }
 
-    fn commitment(&self, rule: &StopRule, done_by_ms: u64, addresses: usize) -> ExpiryCommitment {
+    fn commitment(
+        &self,
+        rule: &StopRule,
+        is_contained: bool,
+        done_by_ms: u64,
+        addresses: usize,
+    ) -> ExpiryCommitment {
         let is_short = rule.is_independent && rule.on_loss == LeaseExpiryAction::Stop;
         let short_lease_ms = self.protection.short_lease_ms.filter(|_| is_short);
         // Under the short lease all addresses are removed at once.
@@ -224,8 +232,13 @@ impl StopRules {
             true => ADDRESS_REMOVAL_MS.1 * addresses as u64,
             false => 0,
         };
-        let needs_reset =
-            rule.is_unkillable && rule.on_loss == LeaseExpiryAction::Stop && !rule.awaits_device;
+        // What has left its cgroup may survive the kill. Being only a doubt, that blocks nothing.
+        let may_escape = rule.containment == Containment::IfObserved
+            && !is_contained
+            && self.protection.reset == HostReset::Sysrq;
+        let needs_reset = (rule.is_unkillable || may_escape)
+            && rule.on_loss == LeaseExpiryAction::Stop
+            && !rule.awaits_device;
         let (backstop, done_by_ms) = match self.protection.reset {
             _ if !needs_reset => (Backstop::Kill, done_by_ms),
             // The watchdog gets no keepalive while the resource may run without a lease.

@@ -260,3 +260,15 @@ fn each_step_is_due_when_only_its_own_timeouts_are_left() {
     assert_eq!(due(&local, 30_000), "fs_stop_0 30000");
     assert_eq!(due(&local, 60_000), "db_demote_0 10000, db_stop_0 30000");
 }
+
+#[test]
+fn service_outside_its_cgroup_is_ended_by_a_reset_where_possible() {
+    let resources = primitive("db", "heartbeat:pgsql", &[]);
+    let backstop = |reset, is_contained| {
+        let rules = rules(&[], &resources, "", NodeProtection { reset, ..UNFENCED });
+        commitment_of(&rules, &[("db", is_contained)], "db").backstop
+    };
+    assert_eq!(backstop(HostReset::Sysrq, false), Backstop::Reset);
+    assert_eq!(backstop(HostReset::Sysrq, true), Backstop::Kill);
+    assert_eq!(backstop(HostReset::Impossible, false), Backstop::Kill);
+}
