@@ -8,6 +8,7 @@ use tokio::sync::watch;
 
 use crate::cib::{Cib, Command, config::constraint};
 use crate::executor::agent::AgentEnvironment;
+use crate::executor::agent::systemd::boot_gate::ExclusiveUnits;
 use crate::executor::agent::systemd::{self, boot_gate, inspection};
 use crate::policy::facts::{self, unit_timeouts};
 use crate::raft::Raft;
@@ -23,12 +24,11 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 struct Units {
     /// The agent types, as the resources name them.
     kinds: BTreeSet<String>,
-    /// The full names of those that may run on one node only, and that are managed here.
-    exclusive: BTreeSet<String>,
+    exclusive: ExclusiveUnits,
 }
 
-/// Returns the units that only the cluster may start on this node.
-pub(crate) fn exclusive_units(cib: &Cib, node: &str) -> BTreeSet<String> {
+/// Returns the units that are gated on this node.
+pub(crate) fn exclusive_units(cib: &Cib, node: &str) -> ExclusiveUnits {
     units_of(cib, node).exclusive
 }
 
@@ -36,17 +36,21 @@ pub(crate) fn exclusive_units(cib: &Cib, node: &str) -> BTreeSet<String> {
 pub(crate) fn spawn_gate(
     agent_env: AgentEnvironment,
     is_system: bool,
-) -> watch::Sender<BTreeSet<String>> {
-    let (sender, mut sets) = watch::channel(BTreeSet::new());
+) -> watch::Sender<ExclusiveUnits> {
+    let (sender, mut sets) = watch::channel(ExclusiveUnits::default());
     if is_system && agent_env.units.is_dir() {
         tokio::spawn(async move {
-            while sets.changed().await.is_ok() {
+            let mut is_open = sets.changed().await.is_ok();
+            while is_open {
                 let units = sets.borrow_and_update().clone();
                 if let Err(e) = boot_gate::set_gated(&agent_env, &units).await {
                     tracing::warn!(
                         "failed to update the drop-ins of managed units, so one may start at boot: {e}"
                     );
                 }
+                // An unmanaged unit may be started or stopped by hand.
+                let next = tokio::time::timeout(REFRESH_INTERVAL, sets.changed()).await;
+                is_open = !matches!(next, Ok(Err(_)));
             }
         });
     }
@@ -88,9 +92,11 @@ fn units_of(cib: &Cib, node: &str) -> Units {
             && [rsc, top]
                 .iter()
                 .all(|it| !undiscovered.contains(it.xml_id.as_str()));
-        if is_exclusive && rsc.flags.managed && !in_maintenance {
-            units.exclusive.insert(systemd::unit_name(&rsc.agent.kind));
-        }
+        let set = match rsc.flags.managed && !in_maintenance {
+            true => &mut units.exclusive.managed,
+            false => &mut units.exclusive.unmanaged,
+        };
+        set.extend(is_exclusive.then(|| systemd::unit_name(&rsc.agent.kind)));
     }
     units
 }
@@ -164,7 +170,7 @@ mod tests {
     use crate::xml::Limits;
 
     #[test]
-    fn only_managed_single_instance_units_are_gated() {
+    fn only_single_instance_units_are_gated() {
         let unit = |id: &str, body: &str| {
             format!("<primitive id='{id}' class='systemd' type='{id}'>{body}</primitive>")
         };
@@ -180,7 +186,8 @@ mod tests {
             unit("own", ""),
         );
         let units = units_of(&Cib::parse(text, &Limits::CIB).unwrap(), "n1");
-        assert_eq!(Vec::from_iter(units.exclusive), ["db.service"]);
+        assert_eq!(Vec::from_iter(units.exclusive.managed), ["db.service"]);
+        assert_eq!(Vec::from_iter(units.exclusive.unmanaged), ["old.service"]);
         assert_eq!(units.kinds.len(), 4);
     }
 }

@@ -2,7 +2,6 @@
 //! member certificate, and the remote node presents a certificate that contains its node name. Both
 //! then send an ordered stream of typed messages until either side disconnects.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -11,6 +10,7 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt as _};
 use rustls::ServerConfig;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use systole_protocol::executor::agent::systemd::boot_gate::ExclusiveUnits;
 use systole_protocol::presence::DEFAULT_LOSS_TIMEOUT_MS;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
@@ -81,8 +81,8 @@ impl Default for SilenceLimit {
 pub struct RemoteSettings {
     /// See [`remote_silence_limit_ms`].
     pub silence_limit_ms: u64,
-    /// The systemd units that only the cluster may start.
-    pub exclusive_units: BTreeSet<String>,
+    /// The systemd units that are gated.
+    pub exclusive_units: ExclusiveUnits,
 }
 
 /// Identifies the command that opened a connection. A remote node obeys the connection with the

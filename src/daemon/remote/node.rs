@@ -5,7 +5,7 @@
 //! Without a connection, resources and recurring operations keep running indefinitely. The cluster
 //! decides what to recover elsewhere once it has fenced this machine. // rules/cluster §14.5
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -22,6 +22,7 @@ use super::pid1;
 use super::session::{ConnectionId, Effect, Event, RemoteSession};
 use crate::cib::Cib;
 use crate::executor;
+use crate::executor::agent::systemd::boot_gate::ExclusiveUnits;
 use crate::outcome::{rpc_failure, run_and_report};
 use crate::policy::AUTHKEY;
 use crate::rpc::{
@@ -293,7 +294,7 @@ enum Input {
 struct Driver {
     session: RemoteSession,
     stamp_file: StampFile,
-    exclusive_units: watch::Sender<BTreeSet<String>>,
+    exclusive_units: watch::Sender<ExclusiveUnits>,
     key_updates: std::sync::mpsc::Sender<KeyUpdate>,
     executor: executor::driver::Handle,
     proxy: Arc<Proxy>,
