@@ -3,15 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use systole_protocol::readiness::NodeFault;
+use systole_protocol::readiness::{FaultKind, NodeFault};
 
 use crate::{
     analysis::{
+        explain::describe_cycle,
         forecast::{ChangeWarning, outages_caused},
         readiness::summarize_faults,
     },
     clock,
     failure::Failure,
+    policy,
     terms::{CrmExit, text},
     xml::Element,
 };
@@ -19,16 +21,18 @@ use crate::{
 /// The beginning of a refusal's message.
 pub const REFUSAL: &str = "nothing was changed, because the change";
 
-/// Fails if the change of the CIB from `old` to `new` takes a running service down or has a node
-/// fenced. `faults` are what the nodes have found in the changed resources. The caller adds the hint.
+/// Fails if the change of the CIB from `old` to `new` takes a running service down, has a node
+/// fenced, or adds what can never work. `faults` are what the nodes have found in the changed resources. The caller adds the hint.
 pub fn refuse_harm(old: &Element, new: &Element, faults: &[NodeFault]) -> Result<(), Failure> {
     let (Some(before), Some(after)) = (old.child("configuration"), new.child("configuration"))
     else {
         return Ok(());
     };
+    refuse_misconfigured(before, faults)?;
     if before == after || only_adds_resources(before, after) {
         return Ok(());
     }
+    refuse_cycle(old, new)?;
     let mut faults = faults.to_vec();
     faults.retain(|(_, it)| it.kind.prevents_start());
     let existing: BTreeMap<&str, &Element> = before
@@ -58,6 +62,40 @@ pub fn refuse_harm(old: &Element, new: &Element, faults: &[NodeFault]) -> Result
     harms.extend(summarize_faults(&faults).into_iter().map(|it| it.text));
     let text = format!("{REFUSAL} {}", harms.join("; "));
     Err(Failure::new(CrmExit::UNSAFE, text))
+}
+
+/// Such a mistake does harm only later, for example in a move. An existing resource stays editable.
+fn refuse_misconfigured(before: &Element, faults: &[NodeFault]) -> Result<(), Failure> {
+    let is_new = |id: &str| (before.child("resources")).is_none_or(|it| it.find_id(id).is_none());
+    let mut mistakes = faults.iter().map(|it| &it.1);
+    match mistakes.find(|it| it.kind == FaultKind::Misconfigured && is_new(&it.subject)) {
+        Some(it) => Err(Failure::new(
+            CrmExit::UNSAFE,
+            format!("{REFUSAL} misconfigures {}: {}", it.subject, it.cause),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Running services keep running in an ordering cycle, but could never start again.
+fn refuse_cycle(old: &Element, new: &Element) -> Result<(), Failure> {
+    let cycle_at_start = |cib: &Element| {
+        let constraints = cib.descend(&["configuration", "constraints"])?;
+        constraints.child("rsc_order")?;
+        let mut stopped = cib.clone();
+        for state in stopped.child_or_new("status").children_mut() {
+            state.retain_children(|it| !it.is("lrm"));
+        }
+        let outcome = policy::schedule(&stopped, &clock::input_at(clock::wall_s()));
+        describe_cycle(&outcome).map(str::to_owned)
+    };
+    match cycle_at_start(new).filter(|_| cycle_at_start(old).is_none()) {
+        Some(cycle) => Err(Failure::new(
+            CrmExit::UNSAFE,
+            format!("{REFUSAL} keeps services from starting: {cycle}"),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Whether the change only appends resources that compete for no capacity. A script may make
@@ -130,7 +168,7 @@ fn awaits_outside_input(
 
 #[cfg(test)]
 mod tests {
-    use systole_protocol::readiness::{Fault, FaultKind};
+    use systole_protocol::readiness::Fault;
 
     use super::*;
     use crate::analysis::forecast::simulate_until_stable;
@@ -181,10 +219,35 @@ mod tests {
         for text in [
             "location l shop rule -inf: not_defined pingd",
             "property symmetric-cluster=false",
+            "order cycle Mandatory: web vip",
             "primitive new Dummy meta target-role=Stopped\ngroup shop new vip web",
         ] {
             assert!(refusal(text, &[]).is_some(), "{text}");
         }
+    }
+
+    #[test]
+    fn only_a_new_resource_is_refused_for_being_misconfigured() {
+        let old = running();
+        let new = changed(&old, "primitive twin Dummy");
+        let is_refused = |id: &str| {
+            let fault = Fault::new(FaultKind::Misconfigured, id, "web also manages nginx");
+            refuse_harm(&old, &new, &[("n1".into(), fault)]).is_err()
+        };
+        assert!(is_refused("twin") && !is_refused("web"));
+    }
+
+    #[test]
+    fn stopped_resource_is_checked_again_when_others_come_to_depend_on_it() {
+        let old = changed(&running(), "primitive late Dummy");
+        let tied = |text| {
+            let new = changed(&old, text);
+            let configuration = new.child("configuration").unwrap();
+            Vec::from_iter(crate::analysis::readiness::newly_tied(&old, configuration))
+        };
+        assert_eq!(tied("group shop vip late web"), ["late"]);
+        assert_eq!(tied("colocation c inf: shop late"), ["late"]);
+        assert!(tied("location l late 10: n1").is_empty());
     }
 
     #[test]

@@ -5,7 +5,11 @@ use systole_protocol::readiness::{NodeFault, ReadinessRequest};
 use super::plan::{GuardRail, forecast_steps};
 use crate::{
     access::Access,
-    analysis::{explain::DryRunCib, forecast::ChangeWarning, readiness::summarize_faults},
+    analysis::{
+        explain::DryRunCib,
+        forecast::ChangeWarning,
+        readiness::{newly_tied, summarize_faults},
+    },
     cib::{self, Command},
     failure::Failure,
     ops::readiness,
@@ -86,9 +90,10 @@ pub fn try_on_nodes(
     new: &Element,
     devices: DeviceCheck,
 ) -> Trial {
+    let needs_trial = |it| differs(old, new, "resources") || !newly_tied(old, it).is_empty();
     let Some(configuration) = new
         .child("configuration")
-        .filter(|_| differs(old, new, "resources") && access.live())
+        .filter(|it| access.live() && needs_trial(*it))
     else {
         return Trial::default();
     };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::executor::run_masked;
-use systole_admin::analysis::readiness::{Candidate, candidates};
+use systole_admin::analysis::readiness::{Candidate, candidates, newly_tied};
 use systole_admin::masking::masker_for;
 use systole_cluster::readiness::{
     DeviceTest, DeviceTester, Fault, FaultKind, FencingCoverage, recorded_faults,
@@ -143,7 +143,8 @@ impl Inspection {
             let known =
                 std::mem::replace(&mut mistakes, super::mistakes::find_duplicates(&resources));
             mistakes.retain(|it| !known.contains(it));
-            resources.retain(|it| !old.contains(it));
+            let tied = newly_tied(self.cib.root(), configuration);
+            resources.retain(|it| !old.contains(it) || tied.contains(&it.id));
             // A half-typed check must not run.
             for it in resources
                 .iter()

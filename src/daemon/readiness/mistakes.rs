@@ -1,11 +1,12 @@
 //! Finds mistakes in the configuration that no agent would report.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use systole_admin::analysis::readiness::Candidate;
 use systole_cluster::readiness::{Fault, FaultKind};
 
-use crate::executor::agent::systemd;
+use crate::executor::agent::systemd::{self, boot_gate::SYSTEM_UNITS};
 use crate::raft::Member;
 
 /// Returns a fault for each resource that has the address or the unit of another one.
@@ -19,10 +20,7 @@ pub(super) fn find_duplicates(resources: &[Candidate]) -> Vec<Fault> {
                     .map(|ip| (ip.to_string(), it.param("nic"))),
             )
         } else {
-            Vec::from_iter(
-                systemd::is_unit(&it.agent)
-                    .then(|| (it.agent.kind.trim_end_matches(".service").to_owned(), None)),
-            )
+            Vec::from_iter(systemd::is_unit(&it.agent).then(|| (unit_behind(&it.agent.kind), None)))
         };
         let cause = keys.into_iter().find_map(|key| {
             let other = first
@@ -33,6 +31,21 @@ pub(super) fn find_duplicates(resources: &[Candidate]) -> Vec<Fault> {
         Some(Fault::new(FaultKind::Misconfigured, &it.id, &cause))
     });
     faults.collect()
+}
+
+/// Returns the name of the unit without `.service`, or that of its target if it is an alias.
+fn unit_behind(kind: &str) -> String {
+    let name = systemd::unit_name(kind);
+    let directories = [
+        SYSTEM_UNITS,
+        "/usr/lib/systemd/system",
+        "/lib/systemd/system",
+    ];
+    let link = (directories.iter()).find_map(|it| Path::new(it).join(&name).read_link().ok());
+    let target = link.as_deref().and_then(|it| it.file_name()?.to_str());
+    // A masked unit links to /dev/null, and an instance to its template.
+    let target = target.filter(|it| it.contains('.') && !it.contains("@."));
+    target.unwrap_or(&name).trim_end_matches(".service").into()
 }
 
 /// Returns a mistake in the operations that shows only in a move.

@@ -8,8 +8,10 @@ mod candidates;
 mod faults;
 #[cfg(test)]
 mod tests;
+mod ties;
 mod verdict;
 
 pub use candidates::{Candidate, Dependency, candidates};
 pub use faults::{FaultSummary, current_faults, summarize_faults};
+pub use ties::newly_tied;
 pub use verdict::{describe_losses, shutdown_risk};
