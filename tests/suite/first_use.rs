@@ -107,7 +107,7 @@ fn scripts_are_told_what_changed() {
         &file.display().to_string(),
     ]);
     assert_eq!(output, "changed: ~n1\n");
-    let output = errors(&["crm", "configure", "erase"]);
+    let output = errors(&["crm", "-F", "configure", "erase"]);
     assert!(
         output.contains(" -g") && output.contains("crm undo"),
         "{output}"
@@ -134,8 +134,10 @@ fn erase_prompts_on_a_terminal_but_not_in_a_script() {
         person.leaves();
         assert!(node.ok("crm configure show vip").contains("primitive vip"));
     }
+    assert_eq!(node.refused("crm configure erase").0, 107);
+    assert_eq!(node.refused("crm cib rollback 1").0, 107);
     assert_eq!(
-        node.ok("crm -w configure erase"),
+        node.ok("crm -F -w configure erase"),
         "",
         "without a terminal, erase does not prompt"
     );

@@ -55,6 +55,11 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
         CibCommand::Rollback { number, how } => {
             let entry = fetch_entry(&mut *shell.access, number)?;
             let previous = configuration_after(&entry)?;
+            if !how.yes {
+                let session = shell.session()?;
+                let current = session.document.configuration();
+                session.omitted = crate::ops::deletions::deleted_resources(current, &previous);
+            }
             let default_comment = || format!("rolled back to change {number}");
             let comment = shell.comment.clone().unwrap_or_else(default_comment);
             revert_to(shell, previous, &BTreeSet::new(), &comment, &how)

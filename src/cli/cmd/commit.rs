@@ -75,7 +75,7 @@ fn commit_session(
     }
 }
 
-/// Refuses to delete running resources that a loaded file omits, unless the user forces that, or is
+/// Refuses to delete running resources that a file, an erase or a rollback omits, unless the user forces that, or is
 /// going to confirm the plan.
 fn protect_omitted(
     shell: &mut Shell,
@@ -94,8 +94,8 @@ fn protect_omitted(
         Err(failure) if options.dry_run => shell.warn(&format!("{failure}; this needs --force")),
         Err(failure) => {
             return Err(failure.with_hint(
-                "nothing was changed; check that the file is complete, then stop these resources \
-                 first or use --force",
+                "nothing was changed; if you loaded a file, check that it is complete. Then stop \
+                 these resources first, or use --force",
             ));
         }
         Ok(()) => {}

@@ -252,6 +252,7 @@ fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
     if let Some(nodes) = nodes {
         *empty.child_or_new("nodes") = nodes;
     }
+    session.omitted = crate::ops::deletions::deleted_resources(before.configuration(), &empty);
     session.document = Document::new(empty);
     let erased = super::commit::finish_edit(shell, before, options)?;
     if let Some(erased) = erased.filter(|erased| !erased.is_empty()) {

@@ -91,12 +91,26 @@ fn start_or_stop(
     ids: &[String],
     state: RequestedState<'_>,
 ) -> Result<(), Failure> {
-    let ids = expand_tags(shell.cib()?.root(), ids);
+    let cib = shell.cib()?;
+    let ids = expand_tags(cib.root(), ids);
     let role = match state {
         RequestedState::Stopped => "Stopped",
         _ => "Started",
     };
     super::conflicting_attributes::set_meta(shell, &ids, "target-role", role)?;
+    if shell.access.live() {
+        let facts = facts_of(&cib);
+        let is_unmanaged = |id: &&String| {
+            facts
+                .rsc_named(id)
+                .is_some_and(|it| !facts.rscs[it].flags.managed)
+        };
+        for id in ids.iter().filter(is_unmanaged) {
+            shell.warn(&format!(
+                "{id} is not managed, so this takes effect only once it is"
+            ));
+        }
+    }
     shell.require_state(&ids, state)
 }
 
