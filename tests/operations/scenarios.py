@@ -654,3 +654,25 @@ def reload_in_fencing(fencing):
     c.signal(1, "USR2")
     c.await_takeover()
     c.judge(2)
+
+
+@family("managed cluster resource unmanaged")
+def enabled_unit(how):
+    """A standby's reboot starts no second instance. What the cluster does not manage can be started by hand."""
+    unit = r"[Service]\nExecStart=/bin/sleep 9999\n[Install]\nWantedBy=multi-user.target\n"
+    c = Judged("none", preparation=f"\nprintf '{unit}' >/etc/systemd/system/db.service; systemctl -q enable db\n")
+
+    def active():
+        return [n for n in ALL if c[n].succeeds("systemctl is-active db")]
+
+    c.load("primitive db systemd:db op monitor interval=5s\nlocation home db 100: host2")
+    need("the start", lambda: active() == [2])
+    if how != "managed":
+        c.crm(HANDS_OFF[how].replace("svc", "db"))
+    sleep(3)
+    c[3].crash()
+    c[3].power_on()
+    c.await_online()
+    assert active() == [2]
+    c[3].run("systemctl is-system-running --wait; systemctl start db", check=False)
+    assert active() == ([2] if how == "managed" else [2, 3])
