@@ -248,10 +248,10 @@ fn connections_survive_a_balancer_process_failure() {
         done(&lab, "monitor");
     }
     if shell(&lab, "host1", "nft list tables").contains("systole_lb_web") {
-        shell(&lab, "host1", "nft delete table ip systole_lb_web");
-        let noticed = agent(&lab, "web", "monitor", WEB);
-        assert_eq!(noticed.code, 190, "{noticed:?}");
+        // A firewall's reload is repaired without a monitor.
+        shell(&lab, "host1", "nft flush ruleset");
         until(&lab, &["host2", "host3"]);
+        done(&lab, "monitor");
     }
     // Stop removes the nftables table even if the virtual server's process is dead.
     shell(&lab, "host1", &format!("kill -KILL $(cat {PROCESS})"));
