@@ -336,7 +336,7 @@ impl<'a> CellRun<'a> {
              op_defaults timeout=15s
              primitive app ocf:matrix:Writer params value=1 op monitor interval=3s
              primitive unit systemd:writer op monitor interval=3s
-             primitive db ocf:matrix:Writer op notify timeout=5s \
+             primitive db ocf:matrix:Writer meta stop-grace=20s op notify timeout=5s \
                  op monitor interval=3s role=Promoted op monitor interval=10s role=Unpromoted
              clone db-clone db meta promotable=true notify=true
              location db-promotable db-clone rule $role=Promoted 10: defined #uname
