@@ -20,7 +20,7 @@ fn number(name: &str, usual: u64) -> u64 {
 
 /// Bugs that neither a script nor the first seeds detect; `found.txt` names their tests. Except
 /// for takeover bugs, they are searched for if `SYSTOLE_SIM_BUG_SEEDS` is set.
-const RARE: [Bug; 9] = [
+const RARE: [Bug; 10] = [
     Bug::BootUnrecorded,
     Bug::CondemnForgotten,
     Bug::DemotedLeaderStays,
@@ -28,6 +28,7 @@ const RARE: [Bug; 9] = [
     Bug::OldFenceAccepted,
     Bug::OldTermWrites,
     Bug::PlanWeakened,
+    Bug::SilenceIsProof,
     Bug::TermNotTold,
     Bug::VoteWithinLease,
 ];

@@ -374,10 +374,19 @@ fn without_fencing_node_is_lost_only_after_lease_expiry() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    let peer = |state| Event::Peer(NodeId(2), crate::node::convert::convert_peer_state(state));
+    w.step(peer(crate::presence::PeerState::Lost { heard: true }));
     assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
-    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
+    w.step(peer(crate::presence::PeerState::Expired));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
+}
+
+/// The ownership record still holds the starts back, so whole nodes show no overlap.
+#[test]
+#[should_panic(expected = "left != right")]
+fn seeded_bug_takes_silence_for_proof() {
+    crate::seeded::seed(Some(crate::seeded::Bug::SilenceIsProof));
+    without_fencing_node_is_lost_only_after_lease_expiry();
 }
 
 // rules/cluster §15.5
