@@ -55,11 +55,7 @@ pub async fn run_masked(
 ) -> (Outcome, RunOutput) {
     let without_output = |outcome| (outcome, RunOutput::default());
     if systemd::is_unit(&call.agent) {
-        let outcome = systemd::run(agent_env, &call, stop).await;
-        if call.task != Verb::Start || outcome.rc != OcfExit::ERROR || agent_env.bus.is_some() {
-            return without_output(outcome);
-        }
-        return (outcome, read_journal(agent_env, &call).await);
+        return without_output(systemd::run(agent_env, &call, stop).await);
     }
     if call.agent.is_connection() {
         return without_output(connection_outcome(&call.task));
@@ -121,8 +117,16 @@ pub async fn run_masked(
     (outcome, RunOutput::new(output, secrets))
 }
 
-/// Returns the end of a unit's journal, where a service says why it failed.
-async fn read_journal(agent_env: &AgentEnvironment, call: &Invocation) -> RunOutput {
+/// Returns the end of a unit's journal if the action has failed, because the service says why there.
+pub async fn read_journal(
+    agent_env: &AgentEnvironment,
+    call: &Invocation,
+    outcome: &Outcome,
+) -> RunOutput {
+    let is_probe = call.task == Verb::Monitor && !call.monitors_running_service();
+    if outcome.rc == OcfExit::OK || is_probe || agent_env.bus.is_some() {
+        return RunOutput::default();
+    }
     let unit = format!("--unit={}", systemd::unit_name(&call.agent.kind));
     let spec = ProcessSpec::new("/bin/journalctl").env("PATH", agent_env.path());
     let mut spec = spec.arg(unit).arg("-qn10").arg("--output=cat");

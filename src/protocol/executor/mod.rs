@@ -14,5 +14,5 @@ pub mod types;
 pub use agent_metadata::{metadata_text, read_metadata};
 pub use agent_output::{FAILURE_OUTPUT_QUERY, FailureOutput, RunOutput};
 pub use dispatch::AttributeReader;
-pub use invoke::{run_agent, run_agent_with_output, run_masked};
+pub use invoke::{read_journal, run_agent, run_agent_with_output, run_masked};
 pub use types::{Invocation, Metadata, Outcome, Parameter, TOLERATED_FAILURES_PARAMETER};

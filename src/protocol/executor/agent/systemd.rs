@@ -185,7 +185,10 @@ impl UnitAction<'_> {
                 if load_error(&unit, self.unit).await?.is_some() && is_inactive(&unit).await? {
                     return Ok(Outcome::done(0));
                 }
-                self.run_job(&manager, &unit, "stop").await
+                let parts = unit.parts().await;
+                let outcome = self.run_job(&manager, &unit, "stop").await?;
+                await_parts(&manager, parts).await?;
+                Ok(outcome)
             }
             KILL => {
                 // systemd unloads inactive units and cannot kill a unit that is not loaded.
@@ -228,14 +231,18 @@ impl UnitAction<'_> {
                 result => result?,
             }
             drop_in::start_target(manager).await?;
+            // The cluster limits the restarts, so systemd's own limit must not refuse this one.
+            let _ = manager.reset_failed_unit(self.unit).await;
         }
-        let outcome = self.run_job(manager, unit, "start").await?;
+        let mut outcome = self.run_job(manager, unit, "start").await?;
         if outcome.rc == OcfExit::OK {
             if read_state(unit).await?.0 == UnitActivity::Active {
                 self.record_cgroup(unit).await?;
             } else if !unit.condition_result().await? {
                 return Ok(skipped_start_outcome(self.unit));
             }
+        } else if let (Some(reason), Some(ending)) = (&mut outcome.reason, unit.ending().await) {
+            *reason += &format!(": it {ending}");
         }
         Ok(outcome)
     }
@@ -337,8 +344,12 @@ impl UnitAction<'_> {
                     return Ok(Outcome::done(0));
                 }
                 UnitActivity::Inactive if !has_job => {
+                    let ending = match self.call.is_recurring() || state == "failed" {
+                        true => unit.ending().await,
+                        false => None,
+                    };
                     return Ok(load_error(unit, name).await?.unwrap_or(Outcome {
-                        reason: Some(state),
+                        reason: Some(ending.map_or(state, |it| format!("{name} {it}"))),
                         ..Outcome::done(OcfExit::NOT_RUNNING.0)
                     }));
                 }
@@ -353,6 +364,22 @@ impl UnitAction<'_> {
             }
         }
     }
+}
+
+/// Waits for the units to which a stop has spread. Their jobs can outlast the one that caused them.
+async fn await_parts(manager: &ManagerProxy<'static>, mut parts: Vec<String>) -> zbus::Result<()> {
+    let mut seen = std::collections::BTreeSet::new();
+    while let Some(name) = parts.pop() {
+        if !seen.insert(name.clone()) {
+            continue;
+        }
+        let part = manager.unit(&name).await?;
+        parts.extend(part.parts().await);
+        while part.has_job().await? && read_state(&part).await?.0 != UnitActivity::Inactive {
+            tokio::time::sleep(bus::RETRY_DELAY).await;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the full unit name. The default suffix is `.service`.

@@ -21,6 +21,7 @@ pub(super) trait Manager {
     fn start_unit(&self, name: &str, mode: &str) -> zbus::Result<OwnedObjectPath>;
     fn stop_unit(&self, name: &str, mode: &str) -> zbus::Result<OwnedObjectPath>;
     fn kill_unit(&self, name: &str, whom: &str, signal: i32) -> zbus::Result<()>;
+    fn reset_failed_unit(&self, name: &str) -> zbus::Result<()>;
     fn reload(&self) -> zbus::Result<()>;
     fn subscribe(&self) -> zbus::Result<()>;
     #[zbus(signal)]
@@ -51,6 +52,14 @@ pub(super) trait Unit {
     #[zbus(property(emits_changed_signal = "false"))]
     fn wants(&self) -> zbus::Result<Vec<String>>;
     #[zbus(property(emits_changed_signal = "false"))]
+    fn consists_of(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn bound_by(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn required_by(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn propagates_stop_to(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
     fn asserts(&self) -> zbus::Result<Vec<Condition>>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn conditions(&self) -> zbus::Result<Vec<Condition>>;
@@ -71,6 +80,12 @@ trait Service {
     fn timeout_stop_us(&self) -> zbus::Result<u64>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn control_group(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn result(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn exec_main_code(&self) -> zbus::Result<i32>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn exec_main_status(&self) -> zbus::Result<i32>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn exec_start(&self) -> zbus::Result<Vec<ExecCommand>>;
     #[zbus(property(emits_changed_signal = "false"))]
@@ -127,6 +142,47 @@ impl UnitProxy<'_> {
     /// Returns the cgroup of a service, relative to the root of the hierarchy.
     pub(super) async fn control_group(&self) -> zbus::Result<String> {
         self.service().await?.control_group().await
+    }
+
+    /// Returns the units that stop when this one does. An older systemd lacks some of the lists.
+    pub(super) async fn parts(&self) -> Vec<String> {
+        let lists = tokio::join!(
+            self.consists_of(),
+            self.bound_by(),
+            self.required_by(),
+            self.propagates_stop_to()
+        );
+        <[_; 4]>::from(lists)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect()
+    }
+
+    /// Describes how a service has ended, if systemd knows.
+    pub(super) async fn ending(&self) -> Option<String> {
+        /// `si_code` of a process that has exited, been killed, and dumped core.
+        const EXITED: i32 = 1;
+        const SIGNALED: [i32; 2] = [2, 3];
+        let service = self.service().await.ok()?;
+        let (result, code, status) = tokio::try_join!(
+            service.result(),
+            service.exec_main_code(),
+            service.exec_main_status()
+        )
+        .ok()?;
+        match result.as_str() {
+            "oom-kill" => Some("was killed for lack of memory".into()),
+            "start-limit-hit" => Some("has reached its start limit".into()),
+            "timeout" | "watchdog" => Some(format!("was killed by systemd ({result})")),
+            _ if SIGNALED.contains(&code) => {
+                Some(format!("ended: {}", crate::process::signal_text(status)))
+            }
+            _ if code == EXITED && (status != 0 || result == "success") => {
+                Some(format!("exited with status {status}"))
+            }
+            _ => None,
+        }
     }
 
     /// Returns a service's start and stop timeouts in microseconds.

@@ -613,25 +613,26 @@ fn names_and_metadata() {
 }
 
 #[tokio::test]
-async fn end_of_a_unit_is_signalled_but_not_its_restart() {
+async fn end_of_a_unit_is_signalled_but_not_a_requested_stop() {
     let Some(it) = Fixture::new().await else {
         return;
     };
     let changes = UnitChanges::new(Arc::new(it.agent_env.clone()));
     let mut ended = std::pin::pin!(changes.ended("web.service"));
-    it.world.add_job("web.service");
-    assert!(
-        tokio::time::timeout(Duration::from_secs(1), &mut ended)
+    let change_to = async |state| {
+        it.world.set("web.service", state);
+        let (path, interface) = (path_of("web.service"), "org.freedesktop.DBus.Properties");
+        it.server
+            .emit_signal(None::<&str>, path, interface, "PropertiesChanged", &())
             .await
-            .is_err()
-    );
+            .unwrap();
+    };
+    let wait = |seconds| Duration::from_secs(seconds);
+    it.world.add_job("web.service");
+    assert!(tokio::time::timeout(wait(1), &mut ended).await.is_err());
     it.world.jobs.lock().unwrap().clear();
-    let (path, interface) = (path_of("web.service"), "org.freedesktop.DBus.Properties");
-    it.server
-        .emit_signal(None::<&str>, path, interface, "PropertiesChanged", &())
-        .await
-        .unwrap();
-    tokio::time::timeout(Duration::from_secs(60), ended)
-        .await
-        .unwrap();
+    change_to("inactive").await;
+    assert!(tokio::time::timeout(wait(1), &mut ended).await.is_err());
+    change_to("failed").await;
+    tokio::time::timeout(wait(60), ended).await.unwrap();
 }
