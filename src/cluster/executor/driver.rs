@@ -35,10 +35,10 @@ mod logging;
 
 use failure_watch::FailureWatch;
 use file_version::FileVersion;
-use health::MonitorCheck;
+use health::ServiceCheck;
 use journal_store::JournalStore;
 use logging::{log_failure, log_success, record_result_metrics};
-use systole_protocol::executor::{AttributeReader, read_metadata, run_masked};
+use systole_protocol::executor::{AttributeReader, read_journal, read_metadata, run_masked};
 pub use systole_protocol::executor::{metadata_text, run_agent, run_agent_with_output};
 
 /// Executor configuration.
@@ -559,7 +559,7 @@ impl ExecutorDriver {
                 Ok(()) => {
                     let rsc = call.rsc.clone();
                     let labels = (call.agent.to_string(), call.task.to_string());
-                    let check = MonitorCheck::of(&call, is_first_run);
+                    let check = ServiceCheck::of(&call, is_first_run);
                     let mut stop = std::pin::pin!(wait_for_stop_request(stop).fuse());
                     let run = run_masked(
                         &agent_env,
@@ -570,9 +570,12 @@ impl ExecutorDriver {
                         Some(registry_dir),
                         &mut stop,
                     );
-                    let (mut outcome, output) = run.await;
+                    let (mut outcome, mut output) = run.await;
                     if let Some(check) = check {
-                        outcome = check.apply(outcome, stop).await;
+                        outcome = check.apply(&agent_env, outcome, stop).await;
+                    }
+                    if let Some((_, call)) = &unit {
+                        output = read_journal(&agent_env, call, &outcome).await;
                     }
                     let took = Duration::from_millis(outcome.run_ms);
                     counts::ACTIONS.observe_duration([&labels.0, &labels.1], took);

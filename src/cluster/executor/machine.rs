@@ -40,6 +40,7 @@ use super::types::{
 mod inherited;
 mod reports;
 mod resource;
+mod slots;
 mod suspension;
 mod teardown;
 
@@ -63,6 +64,8 @@ pub struct Now {
 #[derive(Debug)]
 pub struct Machine {
     limit: usize,
+    /// When a slot may become free for an operation that waits for one.
+    slot_due: Option<Mono>,
     newest: Term,
     leaving: bool,
     next_call: i64,
@@ -102,11 +105,12 @@ const NO_COORDINATOR: &str = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 const MAX_ACCEPTED_KEYS: usize = 4096;
 
 impl Machine {
-    /// Creates an executor that runs at most `limit` agents at once (stops are exempt). Call ids
+    /// Creates an executor that runs at most `limit` commands at once (stops are exempt), and as many monitors. Call ids
     /// start at `first_call`, which must exceed every id used before.
     pub fn new(limit: usize, first_call: i64) -> Self {
         Self {
             limit: limit.max(1),
+            slot_due: None,
             newest: Term(0),
             leaving: false,
             next_call: first_call,
@@ -217,7 +221,7 @@ impl Machine {
                     .filter(|op| !op.delay_elapsed)
                     .and_then(|op| op.not_before)
             });
-        due.chain(delayed).min()
+        due.chain(delayed).chain(self.slot_due).min()
     }
 
     /// Returns the highest call id issued, which must persist across restarts.
@@ -409,6 +413,9 @@ impl Machine {
         let entry = PendingEntryState::for_command(&command);
         let mut op = QueuedOp::new(command, call_id, sequence, now.mono, entry);
         op.unseen_stop = unseen_stop;
+        if op.command.op.task == Verb::Start && op.command.start_delay_ms() == 0 {
+            op.not_before = rsc.escalation.next_start();
+        }
         rsc.queue.push_back(op);
     }
 
@@ -493,6 +500,7 @@ impl Machine {
             .clean_up(&rsc, self.resources.get(&rsc).map(|it| &it.history));
         if let Some(resource) = self.resources.get_mut(&rsc) {
             resource.history = CachedResourceHistory::default();
+            resource.escalation = Default::default();
             let reported = resource.recurring.values().filter(|r| r.has_reported());
             let ending: Vec<OpKey> = reported.map(|r| r.command.op.clone()).collect();
             for op in ending {
@@ -618,9 +626,15 @@ impl Machine {
 
     /// Runs a resource's most frequent monitor now. The others may be costly.
     fn make_monitors_due(&mut self, now: Now, rsc: &RscId) {
-        let all =
-            (self.resources.get_mut(rsc).into_iter()).flat_map(|it| it.recurring.values_mut());
-        let monitors = all.filter(|it| it.command.op.task == Verb::Monitor);
+        let Some(rsc) = self.resources.get_mut(rsc) else {
+            return;
+        };
+        // A run that is waiting for a slot is urgent now.
+        rsc.queue
+            .iter_mut()
+            .for_each(|it| it.is_early = it.is_repeat);
+        let monitors =
+            (rsc.recurring.values_mut()).filter(|it| it.command.op.task == Verb::Monitor);
         if let Some(monitor) = monitors.min_by_key(|it| it.command.op.interval_ms) {
             monitor.run_early(now.mono);
         }
@@ -650,78 +664,8 @@ impl Machine {
                     PendingEntryState::Settled,
                 );
                 op.is_repeat = true;
+                op.is_early = std::mem::take(&mut recurring.is_early);
                 rsc.queue.push_back(op);
-            }
-        }
-    }
-
-    fn start_ready_operations(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        // Ordinary agents, and those that run inside the daemon.
-        let mut free = [self.limit, InProcessKind::BATCH_SIZE];
-        let class = |op: &QueuedOp| {
-            let agent = &op.command.agent;
-            usize::from(InProcessKind::is_batched(
-                agent.provider.as_deref(),
-                &agent.kind,
-            ))
-        };
-        // A daemon that was frozen resumes with its old queue. If its lease has expired, the
-        // resources it would start may already be running elsewhere.
-        let has_lease = self.lease.is_none_or(|until| now.mono < until);
-        let mut ready: Vec<(bool, u64, RscId)> = Vec::new();
-        for (id, rsc) in &mut self.resources {
-            if let Some(running) = &rsc.running {
-                let free = &mut free[class(&running.op)];
-                *free = free.saturating_sub(1);
-            } else if let Some(op) = rsc.queue.front_mut()
-                && (has_lease || !needs_lease(&op.command))
-            {
-                let has_deferred_results = || {
-                    self.deferred_results
-                        .iter()
-                        .any(|(command, _)| command.op.rsc == *id)
-                };
-                rsc.history.keep_agent(&mut op.command);
-                if op.entry == PendingEntryState::Due
-                    && op.unseen_stop.is_none()
-                    && !has_deferred_results()
-                {
-                    op.report_pending_entry(now.wall_s, effects);
-                    if op.command.op.task == Verb::Stop {
-                        let stop = (op.command.term, op.command.op.clone());
-                        self.unrecorded_stops.insert(op.call_id, stop);
-                    }
-                }
-                if op.check_ready(now.mono) {
-                    ready.push((op.is_repeat, op.sequence, id.clone()));
-                }
-            }
-        }
-        // Run new commands before repeat runs of recurring operations, because no transition waits
-        // for a repeat run.
-        ready.sort();
-        for (_, _, id) in ready {
-            let run = RunId(self.next_run);
-            let rsc = self.resources.get_mut(&id).expect("ready resources exist");
-            let op = rsc
-                .queue
-                .front_mut()
-                .expect("ready resources have an operation");
-            let free = &mut free[class(op)];
-            if *free == 0 && op.command.op.task != Verb::Stop {
-                continue;
-            }
-            assert!(
-                rsc.running.is_none(),
-                "one operation at a time per resource"
-            );
-            self.next_run += 1;
-            *free = free.saturating_sub(1);
-            self.journal.begin(now.mono, &op.command);
-            self.inherited.prepare(op);
-            rsc.start_next(now.mono, run, effects);
-            if let Some(Effect::Run(_, call)) = effects.last_mut() {
-                self.pass_suspended_addresses(now, call);
             }
         }
     }
@@ -752,7 +696,10 @@ impl Machine {
             return rsc.queue.push_front(running.op);
         }
         let QueuedOp {
-            command, call_id, ..
+            command,
+            call_id,
+            is_early,
+            ..
         } = running.op;
         if rsc.history.is_needless_stop(&command, &outcome) {
             outcome = Outcome::done(0);
@@ -799,7 +746,13 @@ impl Machine {
             reported.1 = recurring.call_id;
         }
         let times = Some((outcome.run_ms, running.queue_ms));
-        let execution = build_execution(&reported.0, reported.1, &outcome, changed_s, times);
+        let mut execution = build_execution(&reported.0, reported.1, &outcome, changed_s, times);
+        rsc.assess(
+            &command,
+            &mut execution,
+            (running.began, now.mono),
+            is_early,
+        );
         self.report(reported.0, execution, effects);
     }
 

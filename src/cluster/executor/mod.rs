@@ -12,6 +12,7 @@ mod types;
 mod boot;
 mod containment;
 mod digests;
+mod escalation;
 mod history;
 mod journal;
 mod local;

@@ -23,6 +23,8 @@ pub(super) struct RecurringOp {
     pub(super) due: Option<Mono>,
     /// Whether an event has occurred that the current run may have missed.
     is_outdated: bool,
+    /// Whether an event has brought the next run forward.
+    pub(super) is_early: bool,
     /// The number of runs in a row that have failed.
     failures: u32,
     /// Until when the present loss of its carrier is tolerated.
@@ -61,6 +63,7 @@ impl RecurringOp {
             changed_s: None,
             due,
             is_outdated: false,
+            is_early: false,
             failures: 0,
             carrier_deadline: None,
         }
@@ -98,7 +101,7 @@ impl RecurringOp {
     pub(super) fn run_early(&mut self, now: Mono) {
         match &mut self.due {
             _ if self.failures > 0 => {}
-            Some(due) if self.changed_s.is_some() => *due = now.min(*due),
+            Some(due) if self.changed_s.is_some() => (*due, self.is_early) = (now.min(*due), true),
             Some(_) => {}
             None => self.is_outdated = true,
         }
@@ -142,7 +145,8 @@ impl RecurringOp {
 
     /// Records a finished run and returns whether its result must be reported.
     pub(super) fn record_run(&mut self, outcome: &Outcome, now: Mono, wall_s: i64) -> bool {
-        self.due = Some(match std::mem::take(&mut self.is_outdated) {
+        self.is_early = std::mem::take(&mut self.is_outdated);
+        self.due = Some(match self.is_early {
             true => now,
             false => now.plus(self.command.op.interval_ms),
         });

@@ -382,6 +382,9 @@ pub struct Execution {
     pub shutdown_lock: Option<i64>,
     /// `on-fail=ignore`: does not count as a failure.
     pub ignore_failure: bool,
+    /// How a failure relates to the ones before it. A remote node of the last release does not say.
+    #[serde(default)]
+    pub recurrence: crate::cib::status::record::Recurrence,
 }
 
 impl Execution {

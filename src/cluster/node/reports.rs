@@ -299,6 +299,7 @@ fn to_history_record(e: &Execution) -> record::Execution {
         container: e.container.clone(),
         shutdown_lock: e.shutdown_lock,
         ignore_failure: e.ignore_failure,
+        recurrence: e.recurrence,
     }
 }
 

@@ -107,6 +107,7 @@ pub(super) fn build_execution(
         container: command.meta("container").map(str::to_owned),
         shutdown_lock: shutdown_lock(command, outcome.rc),
         ignore_failure: command.meta("on_fail") == Some("ignore"),
+        recurrence: Default::default(),
     };
     if execution.failed() {
         execution.exit_reason = outcome.reason.clone().unwrap_or_default();

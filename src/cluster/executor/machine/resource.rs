@@ -1,6 +1,8 @@
 //! Per-resource executor state: the running operation, the queue, and recurring operations.
 
 use super::*;
+use crate::cib::status::record::Recurrence;
+use crate::executor::escalation::{Detection, Escalation};
 
 #[derive(Debug, Default)]
 pub(super) struct Resource {
@@ -8,6 +10,7 @@ pub(super) struct Resource {
     pub(super) running: Option<RunningOp>,
     pub(super) recurring: BTreeMap<OpKey, RecurringOp>,
     pub(super) history: CachedResourceHistory,
+    pub(super) escalation: Escalation,
     /// For an IP address resource: the last command that started running. It is the template for a
     /// stop that the executor initiates itself.
     pub(super) last_command: Option<Box<OperationCommand>>,
@@ -31,6 +34,8 @@ pub(super) struct QueuedOp {
     pub(super) delay_elapsed: bool,
     /// Whether this is a repeat run of a recurring operation.
     pub(super) is_repeat: bool,
+    /// Whether an event has brought that run forward.
+    pub(super) is_early: bool,
     /// The command's agent and parameters, while a probe runs with inherited ones.
     pub(super) configured: Option<(crate::terms::AgentName, Vec<(String, String)>)>,
 }
@@ -61,6 +66,7 @@ impl PendingEntryState {
 pub(super) struct RunningOp {
     pub(super) run: RunId,
     pub(super) op: QueuedOp,
+    pub(super) began: Mono,
     pub(super) queue_ms: u64,
     /// Whether the result is to be discarded.
     pub(super) dropped: bool,
@@ -84,6 +90,7 @@ impl QueuedOp {
             not_before: None,
             delay_elapsed: false,
             is_repeat: false,
+            is_early: false,
             configured: None,
         }
     }
@@ -127,6 +134,39 @@ impl Resource {
             let is_pending_one_time = !op.command.recurring() && is_reported_pending(&op.command);
             is_pending_one_time && op.entry != PendingEntryState::Due && op.call_id > call_id
         })
+    }
+
+    /// Relates a result to the recent failures, if the response to a failure is a restart.
+    pub(super) fn assess(
+        &mut self,
+        command: &OperationCommand,
+        execution: &mut Execution,
+        (began, now): (Mono, Mono),
+        is_early: bool,
+    ) {
+        let (op, agent) = (&command.op, &command.agent);
+        if !execution.failed() {
+            if command.changes_state() {
+                self.escalation
+                    .on_action(began, now, op.task == Verb::Start);
+            }
+            return;
+        }
+        let is_service = !agent.is_fencing() && !agent.is_connection();
+        let is_watched = command.recurring() && command.key.target_rc != OcfExit::NOT_RUNNING.0;
+        let found = match op.task {
+            _ if !is_service || command.meta("on_fail").is_some_and(|it| it != "restart") => return,
+            Verb::Monitor if is_watched && is_early => Detection::Event(op.interval_ms),
+            Verb::Monitor if is_watched => Detection::Poll(op.interval_ms),
+            Verb::Start => Detection::Start,
+            Verb::Promote => Detection::Promotion,
+            _ => return,
+        };
+        execution.recurrence = self.escalation.on_failure(began, now, found);
+        // Any other exit code could exclude the node.
+        if execution.recurrence == Recurrence::Premature && found == Detection::Start {
+            execution.rc = OcfExit::ERROR;
+        }
     }
 
     /// Whether no operation is running, queued or recurring.
@@ -267,6 +307,7 @@ impl Resource {
         self.running = Some(RunningOp {
             run,
             op,
+            began: now,
             queue_ms,
             dropped: false,
         });

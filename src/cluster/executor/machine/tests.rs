@@ -398,7 +398,7 @@ fn start_delay_holds_the_queue_and_a_long_one_is_confirmed_at_once() {
 }
 
 #[test]
-fn operation_waiting_for_a_slot_sets_no_timer() {
+fn operation_waiting_for_a_slot_wakes_only_when_a_slow_monitor_gives_one_up() {
     let mut harness = Harness::new();
     harness.execute(0, "a_monitor_0", "");
     harness.execute(0, "b_monitor_0", "");
@@ -411,7 +411,7 @@ fn operation_waiting_for_a_slot_sets_no_timer() {
         "",
         "the delay has elapsed, but the concurrency limit is reached"
     );
-    assert_eq!(harness.machine.next_wake(), None);
+    assert_eq!(harness.machine.next_wake(), Some(Mono(5_000)));
 }
 
 #[test]

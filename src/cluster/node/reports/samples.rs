@@ -32,6 +32,7 @@ pub(super) fn execution(op: &str, rc: i32) -> Execution {
         container: None,
         shutdown_lock: None,
         ignore_failure: false,
+        recurrence: Default::default(),
     }
 }
 

@@ -53,6 +53,44 @@ pub struct Execution {
     pub shutdown_lock: Option<i64>,
     /// `on-fail=ignore`: a failure is recorded but does not increase the fail count.
     pub ignore_failure: bool,
+    /// How a failure relates to the ones before it.
+    pub recurrence: Recurrence,
+}
+
+/// How a failure relates to the resource's recent ones on its node. // rules/cluster §11.1
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Recurrence {
+    /// It counts, and has no other effect.
+    #[default]
+    Ordinary,
+    /// It does not count, because polling could not have found it yet.
+    Premature,
+    /// Restarts have not helped. That excludes the node, unless `migration-threshold` is set.
+    Persistent,
+    /// The same for failures that events have revealed, to which that threshold does not apply.
+    Rapid,
+}
+
+impl Recurrence {
+    /// The attribute of a `last_failure` entry. It names the call, because a later failure is merged
+    /// into the same entry.
+    const ATTRIBUTE: &str = "recurrence";
+
+    fn mark(self, call_id: i64) -> Option<String> {
+        match self {
+            Self::Ordinary | Self::Premature => None,
+            Self::Persistent => Some(format!("persistent:{call_id}")),
+            Self::Rapid => Some(format!("rapid:{call_id}")),
+        }
+    }
+
+    /// Reads the assessment in a history entry.
+    pub fn of_entry(entry: &Element, call_id: i64) -> Self {
+        let mark = entry.get(Self::ATTRIBUTE);
+        let is_marked = |it: &Self| mark.is_some() && it.mark(call_id).as_deref() == mark;
+        let found = [Self::Persistent, Self::Rapid].into_iter().find(is_marked);
+        found.unwrap_or_default()
+    }
 }
 
 /// Digests of an operation's parameters. // rules/cluster §13.3
@@ -124,7 +162,7 @@ impl Execution {
         if incomplete || self.rc.effective().0 == self.key.target_rc {
             return None;
         }
-        if self.ignore_failure {
+        if self.ignore_failure || self.recurrence == Recurrence::Premature {
             return Some(None);
         }
         let infinity = |fatal| {
@@ -423,6 +461,10 @@ fn entry_element(execution: &Execution, id: &str) -> Element {
         .with_some(
             "queue-time",
             times.map(|_| execution.queue_ms.unwrap_or(0).to_string()),
+        )
+        .with_some(
+            Recurrence::ATTRIBUTE,
+            execution.recurrence.mark(execution.call_id),
         )
         .with("op-digest", &execution.digests.all)
         .with_some("op-force-restart", restart.as_ref().map(|(names, _)| names))

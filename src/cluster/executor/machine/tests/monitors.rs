@@ -68,3 +68,22 @@ fn failure_is_dated_after_a_success_of_the_same_second() {
     harness.step_at(1, Event::MonitorNow("r".into()));
     assert!(harness.finish_run(2, 2, 7).ends_with("@1001"));
 }
+
+#[test]
+fn hung_monitors_delay_neither_a_start_nor_for_long_another_monitor() {
+    let mut harness = Harness::new();
+    harness.machine.limit = 1;
+    for (run, op) in [(1, "hung_monitor_1000"), (2, "r_monitor_2000")] {
+        harness.execute(0, op, "");
+        harness.finish_run(0, run, 0);
+    }
+    assert_eq!(harness.step_at(1_000, Event::Tick), "run 3 hung monitor");
+    assert_eq!(harness.step_at(2_000, Event::Tick), "");
+    assert!(
+        harness
+            .execute(2_000, "other_monitor_0", "")
+            .ends_with("run 4 other monitor")
+    );
+    assert_eq!(harness.machine.next_wake(), Some(Mono(6_000)));
+    assert_eq!(harness.step_at(6_000, Event::Tick), "run 5 r monitor");
+}

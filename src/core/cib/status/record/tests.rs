@@ -37,6 +37,7 @@ fn execution(op: &str, status: ExecStatus, rc: i32, target: i32) -> Execution {
         container: None,
         shutdown_lock: None,
         ignore_failure: false,
+        recurrence: Default::default(),
     }
 }
 

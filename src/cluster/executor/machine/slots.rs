@@ -1,0 +1,111 @@
+//! Starts the queued operations for which there is room. Regular monitors have slots of their own,
+//! so that they cannot delay a recovery.
+
+use super::*;
+
+/// A monitor that takes longer is waiting for something, and gives up its slot.
+const MONITOR_SLOT_MS: u64 = 5_000;
+
+/// The operations that share a limit.
+#[derive(Debug, Clone, Copy)]
+enum Pool {
+    /// Commands, and monitors that an event has brought forward.
+    Urgent,
+    Repeated,
+    /// Agents that run inside the daemon.
+    InProcess,
+}
+
+impl Pool {
+    fn of(op: &QueuedOp) -> Self {
+        let agent = &op.command.agent;
+        if InProcessKind::is_batched(agent.provider.as_deref(), &agent.kind) {
+            Self::InProcess
+        } else if op.is_repeat && !op.is_early {
+            Self::Repeated
+        } else {
+            Self::Urgent
+        }
+    }
+}
+
+impl Machine {
+    pub(super) fn start_ready_operations(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let mut free = [self.limit, self.limit, InProcessKind::BATCH_SIZE];
+        let mut next_release = now.mono.plus(MONITOR_SLOT_MS);
+        for running in self.resources.values().filter_map(|it| it.running.as_ref()) {
+            if running.op.command.op.task == Verb::Monitor {
+                let release = running.began.plus(MONITOR_SLOT_MS);
+                if release <= now.mono {
+                    continue;
+                }
+                next_release = next_release.min(release);
+            }
+            let free = &mut free[Pool::of(&running.op) as usize];
+            *free = free.saturating_sub(1);
+        }
+        self.slot_due = None;
+        for id in self.ready_resources(now, effects) {
+            let run = RunId(self.next_run);
+            let rsc = self.resources.get_mut(&id).expect("ready resources exist");
+            let op = rsc
+                .queue
+                .front_mut()
+                .expect("ready resources have an operation");
+            let free = &mut free[Pool::of(op) as usize];
+            if *free == 0 && op.command.op.task != Verb::Stop {
+                self.slot_due = Some(next_release);
+                continue;
+            }
+            assert!(
+                rsc.running.is_none(),
+                "one operation at a time per resource"
+            );
+            self.next_run += 1;
+            *free = free.saturating_sub(1);
+            self.journal.begin(now.mono, &op.command);
+            self.inherited.prepare(op);
+            rsc.start_next(now.mono, run, effects);
+            if let Some(Effect::Run(_, call)) = effects.last_mut() {
+                self.pass_suspended_addresses(now, call);
+            }
+        }
+    }
+
+    /// Reports the pending entries that are due, and returns the resources whose next operation may
+    /// run. New commands come first, because no transition waits for a repeat run.
+    fn ready_resources(&mut self, now: Now, effects: &mut Vec<Effect>) -> Vec<RscId> {
+        // A daemon that was frozen resumes with its old queue. If its lease has expired, the
+        // resources it would start may already be running elsewhere.
+        let has_lease = self.lease.is_none_or(|until| now.mono < until);
+        let mut ready: Vec<(bool, u64, RscId)> = Vec::new();
+        for (id, rsc) in &mut self.resources {
+            if rsc.running.is_none()
+                && let Some(op) = rsc.queue.front_mut()
+                && (has_lease || !needs_lease(&op.command))
+            {
+                let has_deferred_results = || {
+                    self.deferred_results
+                        .iter()
+                        .any(|(command, _)| command.op.rsc == *id)
+                };
+                rsc.history.keep_agent(&mut op.command);
+                if op.entry == PendingEntryState::Due
+                    && op.unseen_stop.is_none()
+                    && !has_deferred_results()
+                {
+                    op.report_pending_entry(now.wall_s, effects);
+                    if op.command.op.task == Verb::Stop {
+                        let stop = (op.command.term, op.command.op.clone());
+                        self.unrecorded_stops.insert(op.call_id, stop);
+                    }
+                }
+                if op.check_ready(now.mono) {
+                    ready.push((op.is_repeat, op.sequence, id.clone()));
+                }
+            }
+        }
+        ready.sort();
+        ready.into_iter().map(|(_, _, id)| id).collect()
+    }
+}
