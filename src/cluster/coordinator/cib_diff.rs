@@ -2,6 +2,8 @@
 //! tree, so only the changed parts are inspected. The result does not depend on which command made
 //! a change.
 
+use std::collections::BTreeSet;
+
 use crate::cib::Cib;
 use crate::cib::status::attribute::FEATURE_SET;
 use crate::degradation::Degradation;
@@ -18,9 +20,9 @@ pub(super) enum CibChange {
     Tickets,
     /// A node became unreachable, or is no longer degraded.
     Reachability { node: String },
-    /// Transient attributes of a node were set or changed.
-    Transient { node: String },
-    /// Transient attributes of a node were removed.
+    /// These transient attributes of a node were set, changed or removed.
+    Transient { node: String, names: Vec<String> },
+    /// All transient attributes of a node were removed.
     TransientGone { node: String },
     /// The history of a node, or of one resource on it, was removed.
     HistoryGone { node: String },
@@ -100,48 +102,28 @@ fn compare_transient(
     id: &str,
     old_element: Option<&Element>,
     new_element: &Element,
-    configuration: Option<&Element>,
     changes: &mut Vec<CibChange>,
 ) {
-    let transient = |e: &Element| e.child("transient_attributes").cloned();
-    let (mut old, mut new) = (old_element.and_then(transient), transient(new_element));
-    let same = match (&old, &new) {
-        (Some(old), Some(new)) => old.ptr_eq(new) || old == new,
-        (old, new) => old.is_none() && new.is_none(),
-    };
-    if same {
+    fn pairs(attributes: Option<&Element>) -> BTreeSet<[Option<&str>; 3]> {
+        let sets = attributes.into_iter().flat_map(Element::children);
+        let pairs = sets.flat_map(|set| set.children().map(move |it| (set, it)));
+        (pairs.map(|(set, it)| [it.get("name"), it.get("value"), set.id()])).collect()
+    }
+    let old = old_element.and_then(|it| it.child("transient_attributes"));
+    let new = new_element.child("transient_attributes");
+    if old.zip(new).is_some_and(|(old, new)| old.ptr_eq(new)) {
         return;
     }
-    // A node writes its feature set attribute right after joining. The join has just triggered a
-    // transition, and this write would abort it. The attribute matters only to rules, so ignore the
-    // attribute unless a rule refers to it.
-    let uses_feature_set = |e: &Element| e.get("attribute") == Some(FEATURE_SET);
-    if !configuration.is_some_and(|c| c.descendants().any(uses_feature_set)) {
-        (old, new) = (
-            old.and_then(without_feature_set),
-            new.and_then(without_feature_set),
-        );
-    }
+    let (before, after) = (pairs(old), pairs(new));
+    let changed = before.symmetric_difference(&after).filter_map(|it| it[0]);
+    let mut names = Vec::from_iter(changed.map(str::to_owned));
+    names.dedup();
     let node = id.to_owned();
-    match (old, new) {
-        (Some(old), Some(new)) if old != new => changes.push(CibChange::Transient { node }),
-        (None, Some(_)) => changes.push(CibChange::Transient { node }),
-        (Some(_), None) => changes.push(CibChange::TransientGone { node }),
-        _ => {}
+    if new.is_none() && names.iter().any(|it| it != FEATURE_SET) {
+        changes.push(CibChange::TransientGone { node });
+    } else if !names.is_empty() {
+        changes.push(CibChange::Transient { node, names });
     }
-}
-
-/// Removes the feature set attribute. Returns the remaining attributes, or `None` if none remain.
-fn without_feature_set(mut attributes: Element) -> Option<Element> {
-    let is_version = |e: &Element| e.get("name") == Some(FEATURE_SET);
-    if !attributes.descendants().any(is_version) {
-        return Some(attributes);
-    }
-    for set in attributes.children_mut() {
-        set.retain_children(|pair| !is_version(pair));
-    }
-    attributes.retain_children(Element::has_children);
-    attributes.has_children().then_some(attributes)
 }
 
 /// All differences, in document order of the newer document.
@@ -169,7 +151,7 @@ pub(super) fn compare(before: &Cib, after: &Cib) -> Vec<CibChange> {
         if old_element.is_some_and(|w| w.ptr_eq(state)) {
             continue;
         }
-        compare_node(id, old_element, state, after.configuration(), &mut changes);
+        compare_node(id, old_element, state, &mut changes);
     }
     for id in older.removed().filter_map(Element::id) {
         changes.push(CibChange::HistoryGone {
@@ -183,7 +165,6 @@ fn compare_node(
     id: &str,
     old_element: Option<&Element>,
     new_element: &Element,
-    configuration: Option<&Element>,
     changes: &mut Vec<CibChange>,
 ) {
     let (was, is) = (
@@ -195,7 +176,7 @@ fn compare_node(
         let node = id.to_owned();
         changes.push(CibChange::Reachability { node });
     }
-    compare_transient(id, old_element, new_element, configuration, changes);
+    compare_transient(id, old_element, new_element, changes);
     let old = old_element.and_then(resources_of);
     let Some(new) = resources_of(new_element) else {
         if old.is_some() {
@@ -301,46 +282,24 @@ impl<'a> OldChildren<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cib::apply;
     use crate::cib::status::attribute;
     use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
-    use crate::cib::{Op, Target, apply};
 
     #[test]
-    fn feature_set_change_is_ignored_unless_a_rule_uses_it() {
+    fn a_change_of_attributes_names_them() {
         let identity = NodeIdentity::new("1", "n1");
-        let joined = apply(
-            &Cib::empty(),
-            &MembershipUpdate::joined(5).command(&identity, 5),
-        )
-        .cib;
-        let set = |cib: &Cib, name: &str| {
-            apply(cib, &attribute::set(&identity, None, name, Some("3.20.5"))).cib
-        };
-        let with_feature_set = set(&joined, FEATURE_SET);
-        assert_ne!(joined, with_feature_set);
-        assert_eq!(compare(&joined, &with_feature_set), []);
-        let other = set(&with_feature_set, "pingd");
-        let expected = [CibChange::Transient { node: "1".into() }];
-        assert_eq!(compare(&with_feature_set, &other), expected);
-
-        let rule = r##"<rsc_location id="l" rsc="a"><rule id="r" score="1">
-            <expression id="e" attribute="#feature-set" operation="defined"/></rule></rsc_location>"##;
-        let rule = crate::xml::parse(rule.as_bytes(), &crate::xml::Limits::CIB).expect("a rule");
-        let mut command = crate::cib::Command::new(
-            Op::Create,
-            Target::Section("constraints".into()),
-            Some(rule),
-        );
-        command.flags.can_create = true;
-        let with_rule = |cib: &Cib| {
-            let mut root = cib.root().clone();
-            root.set("validate-with", "none");
-            apply(&Cib::new(root), &command).cib
-        };
-        assert_eq!(
-            compare(&with_rule(&joined), &with_rule(&with_feature_set)),
-            expected
-        );
+        let joined = MembershipUpdate::joined(5).command(&identity, 5);
+        let set =
+            |cib: &Cib, name, value| apply(cib, &attribute::set(&identity, None, name, value)).cib;
+        let before = set(&apply(&Cib::empty(), &joined).cib, "lag", Some("1"));
+        let before = set(&before, "pingd", Some("1"));
+        for value in [Some("2"), None] {
+            let (node, names) = ("1".into(), vec!["lag".into()]);
+            let changes = compare(&before, &set(&before, "lag", value));
+            assert_eq!(changes, [CibChange::Transient { node, names }]);
+        }
+        assert_eq!(compare(&before, &set(&before, "lag", Some("1"))), []);
     }
 
     #[test]

@@ -36,7 +36,9 @@ mod proof;
 mod release;
 mod renamed;
 mod results;
+mod retries;
 mod schedule;
+mod scope;
 mod shutdown;
 mod startup;
 mod transition;
@@ -49,7 +51,9 @@ use backoff::RepeatTracker;
 use fencing::Fencing;
 use membership::Membership;
 use operations::Operations;
+use retries::Retries;
 use schedule::{PlanReason, PlanSchedule};
+use scope::Readers;
 use transition::Transition;
 use waves::Waves;
 use writes::{PendingWrites, WritePurpose};
@@ -88,6 +92,8 @@ pub struct CoordinatorMachine {
     follow_up_at: Option<Mono>,
     waves: Waves,
     repeats: RepeatTracker,
+    retries: Retries,
+    readers: Readers,
     /// Whether the last transition ended with actions that the ownership record blocks.
     is_blocked: bool,
     /// Ownership entries, as (node, resource), that have blocked an action. The resource of each
@@ -119,6 +125,8 @@ impl CoordinatorMachine {
             follow_up_at: None,
             waves: Waves::default(),
             repeats: RepeatTracker::default(),
+            retries: Retries::default(),
+            readers: Readers::default(),
             is_blocked: false,
             probed_again: BTreeSet::new(),
             votes: None,
@@ -188,6 +196,7 @@ impl CoordinatorMachine {
         .into_iter()
         .flatten()
         .chain(self.fencing.deadlines().filter(|end| *end > now))
+        .chain(self.retries.pending().map(|it| it.1).filter(|at| *at > now))
         .min()
     }
 
@@ -204,6 +213,11 @@ impl CoordinatorMachine {
             recheck_at: self.schedule.recheck_at(),
             in_flight,
             repeating_actions: self.repeats.repeating_actions().to_vec(),
+            retries: self
+                .retries
+                .pending()
+                .map(|(id, at)| (id.to_owned(), at))
+                .collect(),
             plan_failure: self.schedule.failure().map(str::to_owned),
         }
     }
@@ -249,6 +263,7 @@ impl CoordinatorMachine {
         self.follow_up_at = None;
         self.waves = Waves::default();
         self.repeats.reset();
+        self.retries = Retries::default();
         self.probed_again.clear();
         match authority {
             CommandAuthority::None => {}
@@ -282,6 +297,7 @@ impl CoordinatorMachine {
         self.confirm_cancelled();
         if self.is_leader() {
             self.reconcile_untracked_operations(effects);
+            self.retry_excluded(now, effects);
         }
         self.advance_transitions(now, effects);
         self.plan_if_due(now, effects);

@@ -276,4 +276,6 @@ pub struct CoordinatorStatus {
     pub repeating_actions: Vec<String>,
     /// The error of the last policy engine run, if it failed.
     pub plan_failure: Option<String>,
+    /// The services that failures have left no node, with the time of the next attempt.
+    pub retries: Vec<(String, crate::clock::Mono)>,
 }

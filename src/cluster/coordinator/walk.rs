@@ -115,6 +115,21 @@ impl GraphExecution {
         }
     }
 
+    /// Leaves those of these actions to a later plan that an abort would keep from starting. Returns
+    /// whether the graph has any of these actions.
+    pub(super) fn abort_part(&mut self, priority: i64, is_part: impl Fn(&Action) -> bool) -> bool {
+        let mut part = Vec::from_iter(0..self.states.len());
+        part.retain(|i| is_part(&self.graph.synapses[*i].action));
+        for &i in &part {
+            let is_waiting =
+                self.states[i] == SynapseState::Open && !self.in_flight.contains_key(&i);
+            if is_waiting && !survives_abort(&self.graph.synapses[i], Some(priority)) {
+                self.close_synapse(i, SynapseState::Deferred);
+            }
+        }
+        !part.is_empty()
+    }
+
     /// Counts the actions of the other running transitions against the limits.
     pub(super) fn share_limits<'a>(&mut self, others: impl Iterator<Item = &'a Self>) {
         self.load.clear();

@@ -14,7 +14,8 @@ mod xml;
 pub use check::{Rule, Violation, check, check_against};
 pub use dot::{DotEdge, DotGraph, DotNode};
 pub use model::{
-    Action, ActionId, ActionKind, Delay, Graph, NodeMaintenance, NodeRef, RscRef, Synapse,
+    Action, ActionId, ActionKind, Delay, Excluded, ExcludingFailure, ExclusionKind, Graph,
+    NodeMaintenance, NodeRef, RscRef, Synapse,
 };
 pub use svg::svg;
 pub use task::{Point, Task};

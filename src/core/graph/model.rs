@@ -44,6 +44,39 @@ pub struct Graph {
     /// actions never complete, and neither do their dependents. The list is empty in graphs from
     /// the policy engine.
     pub absent: Vec<Action>,
+    /// The services that failures have left no node. They are not part of the graph's XML.
+    pub excluded: Vec<Excluded>,
+}
+
+/// A top-level resource that should run, and the failures that keep it from running.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Excluded {
+    /// Its id.
+    pub id: RscId,
+    /// The failures of its primitives.
+    pub failures: Vec<ExcludingFailure>,
+}
+
+/// A failure that keeps a primitive off a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExcludingFailure {
+    /// The node.
+    pub node: NodeRef,
+    /// The primitive, by its id in the history.
+    pub rsc: RscId,
+    /// Why that excludes the node.
+    pub kind: ExclusionKind,
+}
+
+/// Why a failure excludes its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExclusionKind {
+    /// The probe has found that the resource cannot run there.
+    Probe,
+    /// Restarts have not helped.
+    Relapse,
+    /// A failed start, a hard error, or `migration-threshold`.
+    Other,
 }
 
 /// An action and its inputs.
@@ -228,6 +261,7 @@ impl Default for Graph {
             failed_stop_offset: Score::INFINITY,
             migration_limit: 0,
             recheck_by: None,
+            excluded: Vec::new(),
             synapses: Vec::new(),
             absent: Vec::new(),
         }

@@ -195,6 +195,7 @@ pub fn read(root: &Element) -> Result<Graph, ReadError> {
         batch_limit: number("batch-limit").unwrap_or(0),
         migration_limit: number("migration-limit").unwrap_or(0),
         recheck_by: root.get("recheck-by").and_then(|text| text.parse().ok()),
+        excluded: Vec::new(),
         failed_start_offset: score("failed-start-offset").unwrap_or(Score::INFINITY),
         failed_stop_offset: score("failed-stop-offset").unwrap_or(Score::INFINITY),
         ..Graph::default()

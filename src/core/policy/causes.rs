@@ -94,7 +94,7 @@ pub enum Cause {
         /// The configured or default `on-fail` response.
         on_fail: &'static str,
     },
-    /// Failures reached `migration-threshold`.
+    /// Failures reached `migration-threshold`, or restarts have not helped.
     Threshold {
         /// The resource that failed.
         rsc: RscIdx,

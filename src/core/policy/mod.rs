@@ -25,6 +25,7 @@ pub mod actions;
 pub mod ordering;
 
 pub mod emit;
+mod exclusion;
 
 mod collect_causes;
 mod schedule;

@@ -99,6 +99,8 @@ fn run_steps(facts: Facts, cib: &Element, input: &Input) -> (Outcome, bool) {
     let summary = emit::summary(&facts, &placement, &mut plan);
     let mut graph = emit::graph(&facts, &placement, &mut plan);
 
+    graph.excluded = super::exclusion::excluded_services(&facts, &plan);
+
     let mut warnings = facts.warnings.clone();
     let valid = |text| Warning {
         text,

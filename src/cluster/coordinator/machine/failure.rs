@@ -20,14 +20,24 @@ pub(super) fn clear_failcount_command(cib: &Cib, action: &Action) -> Option<Comm
         .meta("operation")
         .map(|task| (Verb::from(task), action.interval_ms()));
     let op = op.as_ref().map(|(task, interval_ms)| (task, *interval_ms));
-    let mut cleared = record::failures_cleared(&identity, &rsc.id, op);
+    Some(clear_failures(cib, &identity, &rsc.id, op))
+}
+
+/// Returns the write that clears the failures which `cib` shows, of one operation or of all.
+pub(super) fn clear_failures(
+    cib: &Cib,
+    node: &NodeIdentity,
+    rsc: &RscId,
+    op: Option<(&Verb, u64)>,
+) -> Command {
+    let mut cleared = record::failures_cleared(node, rsc, op);
     if let Op::CommitTransaction(parts) = &mut cleared.op {
-        if join::state_by_id(cib, &identity.id).is_some() {
-            parts.insert(0, require_no_new_failure(cib, &identity, &rsc.id));
+        if join::state_by_id(cib, &node.id).is_some() {
+            parts.insert(0, require_no_new_failure(cib, node, rsc));
         }
-        parts.extend(delete_failed_monitor(cib, &identity, &rsc.id, op));
+        parts.extend(delete_failed_monitor(cib, node, rsc, op));
     }
-    Some(cleared)
+    cleared
 }
 
 fn last_failure<'a>(cib: &'a Cib, node: &NodeIdentity, rsc: &RscId) -> Option<&'a Element> {
@@ -151,5 +161,6 @@ pub(super) fn execution(action: &Action, key: &TransitionKey) -> Option<record::
         container: None,
         shutdown_lock: None,
         ignore_failure: action.meta("on_fail") == Some("ignore"),
+        recurrence: Default::default(),
     })
 }

@@ -76,7 +76,7 @@ impl CoordinatorMachine {
         &mut self,
         now: Mono,
         plan: u64,
-        graph: Graph,
+        mut graph: Graph,
         effects: &mut Vec<Effect>,
     ) {
         let Some(mut request) = self.schedule.finish(plan) else {
@@ -87,6 +87,8 @@ impl CoordinatorMachine {
             return; // The input changed during planning: `drive` replans.
         }
         self.set_recheck(now, &graph);
+        self.retries
+            .on_plan(now, std::mem::take(&mut graph.excluded));
         let untracked = request.untracked.drain(..);
         let untracked = untracked.filter(|it| !untracked::loses_connection(it, &graph));
         request.outstanding.extend(untracked);

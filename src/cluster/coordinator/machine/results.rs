@@ -1,5 +1,5 @@
 //! CIB change handling. Results confirm or fail the actions of running transitions; any other
-//! relevant change aborts them. // rules/cluster §10
+//! relevant change aborts those that it concerns. // rules/cluster §10
 
 use super::schedule::PlanReason;
 use super::transition::Transition;
@@ -36,11 +36,11 @@ impl CoordinatorMachine {
         }
         for change in cib_diff::compare(before, &self.cib.clone()) {
             self.postpone_follow_up(now);
-            self.on_cib_change(change, effects);
+            self.on_cib_change(now, change, effects);
         }
     }
 
-    fn on_cib_change(&mut self, change: CibChange, effects: &mut Vec<Effect>) {
+    fn on_cib_change(&mut self, now: Mono, change: CibChange, effects: &mut Vec<Effect>) {
         let restart = Abort::restart;
         match change {
             CibChange::Configuration => self.abort(restart("Configuration change"), "", effects),
@@ -49,10 +49,7 @@ impl CoordinatorMachine {
                 let name = self.membership.name_of_uuid(&node);
                 self.abort(restart("Node reachability change"), &name, effects);
             }
-            CibChange::Transient { node } => {
-                let name = self.membership.name_of_uuid(&node);
-                self.abort(restart("Transient attribute change"), &name, effects);
-            }
+            CibChange::Transient { node, names } => self.on_attributes(&node, &names, effects),
             CibChange::TransientGone { node } => {
                 if !self.note_removal(&node) {
                     let name = self.membership.name_of_uuid(&node);
@@ -67,7 +64,7 @@ impl CoordinatorMachine {
                 }
             }
             CibChange::OpGone { node, entry } => self.on_op_removed(&node, &entry, effects),
-            CibChange::Op { node, entry } => self.on_op(&node, &entry, effects),
+            CibChange::Op { node, entry } => self.on_op(now, &node, &entry, effects),
         }
     }
 
@@ -131,11 +128,15 @@ impl CoordinatorMachine {
         // graph has caused it and the graph remains valid.
         if !self.note_removal(node) && !self.clears_probe_record(node, entry) {
             let name = self.membership.name_of_uuid(node);
-            self.abort(Abort::restart("Resource operation removal"), &name, effects);
+            let (scope, abort) = (
+                self.scope_of(node, entry),
+                Abort::restart("Resource operation removal"),
+            );
+            self.abort_within(&scope, abort, &name, effects);
         }
     }
 
-    fn on_op(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
+    fn on_op(&mut self, now: Mono, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
         self.operations.mark_recorded(&entry.key);
         let is_new_foreign =
             entry.op.interval_ms == 0 && self.update_foreign_operation(node, entry.op.rsc.as_str());
@@ -146,6 +147,8 @@ impl CoordinatorMachine {
             return;
         }
         self.operations.resolve(&entry.key);
+        self.retries.on_result(now, entry);
+        let scope = self.scope_of(node, entry);
         let name = self.membership.name_of_uuid(node);
         self.membership.end_late_fencing(&name);
         // The policy engine does not see a notification's result, so it would repeat the same plan.
@@ -168,7 +171,7 @@ impl CoordinatorMachine {
                         },
                     };
                     self.transition_mut(at).execution.fail_and_notify(at.id);
-                    self.abort(abort, &operation, effects);
+                    self.abort_within(&scope, abort, &operation, effects);
                 } else {
                     self.confirm(at);
                 }
@@ -177,7 +180,8 @@ impl CoordinatorMachine {
             // as a later result of a recurring operation or the last_failure copy of an entry.
             Some((at, _)) if self.execution(at).has_ended(at.id) && !failed => {}
             None if self.transitions.is_empty() && entry.op.interval_ms > 0 && !failed => {}
-            _ => self.abort(
+            _ => self.abort_within(
+                &scope,
                 Abort::restart(unexpected_result_reason(entry, &self.uuid)),
                 &operation,
                 effects,

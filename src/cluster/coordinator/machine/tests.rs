@@ -232,6 +232,7 @@ impl World {
             container: None,
             shutdown_lock: None,
             ignore_failure: false,
+            recurrence: Default::default(),
         };
         let identity = NodeIdentity::new(&node.uuid, node.name);
         self.write(&record::result(

@@ -10,13 +10,14 @@ use super::writes::ActionRef;
 use super::{CoordinatorMachine, dispatch, moves, shutdown, unprobed};
 use crate::clock::Mono;
 use crate::coordinator::abort::{Abort, Completion};
+use crate::coordinator::conflicts;
 use crate::coordinator::limits::{ConcurrencyLimits, NodeLimit};
 use crate::coordinator::relations::Relations;
 use crate::coordinator::types::{Effect, NodeLevelAction};
 use crate::coordinator::walk::{GraphExecution, is_stop_or_demote};
 use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
 use crate::seeded::{Bug, seeded};
-use crate::terms::TransitionKey;
+use crate::terms::{OpKey, TransitionKey};
 use crate::xml::Element;
 
 /// Time without a result after which the policy engine runs beside slow actions. Some changes take
@@ -33,6 +34,8 @@ pub(super) struct Transition {
     /// The starts that `restart-backoff` delays, and until when.
     delayed: BTreeMap<ActionId, Mono>,
     pub(super) abort: Option<Abort>,
+    /// Whether the actions of some resources have been aborted, while the others go on.
+    is_curtailed: bool,
     /// If a later plan has made way for this transition: the actions that were outstanding.
     awaited: Option<Vec<ActionId>>,
     /// This node's own shutdown, deferred until all other actions are done.
@@ -67,6 +70,7 @@ impl Transition {
             relations,
             delayed,
             abort: None,
+            is_curtailed: false,
             awaited: None,
             deferred_shutdown: None,
             has_shutdown,
@@ -84,9 +88,34 @@ impl Transition {
         outstanding
     }
 
+    /// Aborts the actions of the resources that are related to this one. Returns false, and does
+    /// nothing, if no part of the transition could go on without them.
+    pub(super) fn abort_related(&mut self, id: &str, priority: i64) -> bool {
+        let relations = &self.relations;
+        let component = (relations.component(id)).filter(|it| !relations.has_connection(*it));
+        let is_related = |action: &Action| {
+            // The pseudo actions of a group or clone have only a key.
+            let key = || action.key.parse::<OpKey>().ok();
+            match conflicts::subject(action) {
+                Some(id) => relations.component(id) == component,
+                None => key().is_some_and(|it| relations.component(it.rsc.base()) == component),
+            }
+        };
+        if component.is_none()
+            || self.has_shutdown
+            || self.abort.is_some()
+            || self.execution.outstanding(None).all(is_related)
+        {
+            return false;
+        }
+        self.is_curtailed |= self.execution.abort_part(priority, is_related);
+        true
+    }
+
     /// Whether an awaited action has ended, and this transition will not do what follows from it.
     fn take_release(&mut self) -> bool {
-        let (Some(_), Some(awaited)) = (&self.abort, &mut self.awaited) else {
+        let is_aborted = self.abort.is_some() || self.is_curtailed;
+        let (true, Some(awaited)) = (is_aborted, &mut self.awaited) else {
             return false;
         };
         let before = awaited.len();
@@ -328,7 +357,9 @@ impl CoordinatorMachine {
                 key,
                 NodeLevelAction::Shutdown,
             ));
-        } else if completion == Completion::Done && t.execution.needs_another_plan() {
+        } else if completion == Completion::Done
+            && (t.is_curtailed || t.execution.needs_another_plan())
+        {
             // Replan until the graph is empty, which confirms that the desired state was reached.
             self.schedule.request(PlanReason::Complete);
         }

@@ -259,7 +259,7 @@ impl Assigner<'_> {
         self.add_score(banned, node, BAN, &cause);
     }
 
-    /// Whether the resource has reached its migration threshold on the node.
+    /// Whether the resource has reached its migration threshold on the node, or keeps failing there.
     pub(super) fn threshold_reached(&self, rsc: RscIdx, node: NodeIdx) -> bool {
         let fact = &self.facts.rscs[rsc];
         if fact.threshold == Score::ZERO
@@ -269,7 +269,7 @@ impl Assigner<'_> {
             return false;
         }
         let (count, _) = self.facts.failures(rsc, node);
-        count > Score::ZERO && fact.threshold.value() <= count.value()
+        count > Score::ZERO && (fact.threshold <= count || self.facts.keeps_failing(rsc, node))
     }
 
     fn is_clearing_failcount(&self, rsc: RscIdx, node: NodeIdx) -> bool {

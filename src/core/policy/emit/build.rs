@@ -62,6 +62,7 @@ pub fn graph(facts: &Facts, placement: &Placement, plan: &mut Plan) -> Graph {
         recheck_by: [facts.recheck_by(), recheck].into_iter().flatten().min(),
         synapses,
         absent,
+        excluded: Vec::new(),
     }
 }
 

@@ -7,6 +7,7 @@ use super::digest::DigestComparison;
 use super::history::HistoryOp;
 use super::options::ms_to_seconds;
 use super::{ActionRequest, Facts};
+use crate::cib::status::record::Recurrence;
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::terms::{Score, Verb, text};
 
@@ -111,6 +112,24 @@ impl Facts {
             count,
             last_failure_s,
         }
+    }
+
+    /// Whether restarts on the node have not helped. // rules/cluster §11.1
+    #[must_use]
+    pub fn keeps_failing(&self, rsc: RscIdx, node: NodeIdx) -> bool {
+        let resource = &self.rscs[rsc];
+        let mut failed = self.failed_ops.iter().filter(|it| {
+            let is_sibling = !resource.flags.unique && self.rscs[it.rsc].xml_id == resource.xml_id;
+            it.node == node && (it.rsc == rsc || is_sibling)
+        });
+        failed.any(|it| {
+            let op = &self.history.at(it.entry.0).recorded.ops[it.entry.1];
+            match Recurrence::of_entry(&op.element, op.call_id) {
+                Recurrence::Ordinary | Recurrence::Premature => false,
+                Recurrence::Persistent => !resource.meta.contains("migration-threshold"),
+                Recurrence::Rapid => true,
+            }
+        })
     }
 
     fn failure_timeout_s(&self, timeouts_off: &TimeoutsOff, rsc: RscIdx) -> i64 {

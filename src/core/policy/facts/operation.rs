@@ -56,6 +56,9 @@ impl OnFail {
     }
 }
 
+/// The monitor's parameter, which a start receives as a meta attribute.
+const HEALTH_CHECK: &str = "health-check";
+
 /// The configurable values of `on-fail`. The effective response depends on the cluster
 /// ([`Facts::on_fail`]).
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -356,6 +359,11 @@ impl Facts {
             let seconds = super::unit_timeouts::timeout_s(status, kind, *task == Verb::Stop);
             table.set("timeout", format!("{seconds}s"));
         }
+        if *task == Verb::Start
+            && let Some(check) = self.health_check(rsc, node)
+        {
+            table.set(HEALTH_CHECK, check);
+        }
         let timeout_ms = parse_timeout_ms(table.get("timeout"));
         table.set("timeout", timeout_ms.to_string());
         self.validate_on_fail(rsc, task, interval_ms, op, &mut table);
@@ -369,6 +377,24 @@ impl Facts {
             timeout_ms,
             start_delay_ms,
         }
+    }
+
+    /// Returns the check that confirms a start: that of the most frequent monitor which has one, and
+    /// which applies to an instance that has just started.
+    #[must_use]
+    pub fn health_check(&self, rsc: RscIdx, node: Option<NodeIdx>) -> Option<Str> {
+        let monitors = self.rscs[rsc].ops.iter().enumerate().filter(|(_, op)| {
+            let is_started = !matches!(op.role, Some(Role::Stopped | Role::Promoted));
+            op.name == Verb::Monitor && op.interval_ms > 0 && op.enabled && is_started
+        });
+        let checks = monitors.filter_map(|(at, op)| {
+            let check = self
+                .op_params(rsc, at, node)
+                .get_shared(HEALTH_CHECK)
+                .cloned()?;
+            Some((op.interval_ms, check))
+        });
+        checks.min().map(|(_, check)| check)
     }
 
     /// Merges an operation's meta-attributes from its sets, its `<op>` attributes and the operation

@@ -351,3 +351,36 @@ fn restarts_back_off_on_the_failing_node_only() {
     c.place("web", 2);
     assert_eq!(c.finish(), "web_start h2");
 }
+
+#[test]
+fn only_a_related_change_aborts_a_transition() {
+    let attribute = |name| {
+        let node = NodeIdentity::new("3", NodeName::from("h3"));
+        crate::cib::status::attribute::set(&node, None, name, Some("1"))
+    };
+    for (change, aborts) in [
+        ("flaky", false),
+        ("lag", false),
+        ("master-db", true),
+        ("standby", true),
+    ] {
+        let mut cluster = Cluster::new(&[]);
+        cluster.add("flaky", 3);
+        cluster.run();
+        cluster.slow = vec!["disk_start"];
+        cluster.add("disk", 2);
+        cluster.add("db", 2);
+        cluster.order("disk", "db");
+        assert_eq!(cluster.run(), "disk_start h2");
+        let number = *cluster.w.machine.transitions.keys().last().unwrap();
+        match change {
+            "flaky" => cluster.fail("flaky"),
+            name => cluster.w.write(&attribute(name)),
+        };
+        assert_eq!(
+            cluster.w.machine.transitions[&number].abort.is_some(),
+            aborts,
+            "{change}"
+        );
+    }
+}
