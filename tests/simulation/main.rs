@@ -104,6 +104,15 @@ fn takeover_is_safe_and_short_interruptions_cost_nothing() {
 }
 
 #[test]
+fn services_recover_beside_neighbours_that_never_settle() {
+    let from = number("SYSTOLE_SIM_FROM", 1);
+    for seed in from..from + number("SYSTOLE_SIM_SEEDS", 2) {
+        let report = run(seed, Scenario::named("neighbours"), 0, false);
+        assert_eq!(report.wrong, None, "{}", report.command_line());
+    }
+}
+
+#[test]
 #[ignore = "takes minutes: .ci/explore"]
 fn common_takeover_bugs_are_found() {
     for bug in [

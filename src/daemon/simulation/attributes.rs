@@ -77,6 +77,15 @@ impl World {
         self.schedule_daemon_event(n, 0, DaemonEvent::Attributes(event));
     }
 
+    /// Changes an attribute on each node twice a second, as an agent that reports its lag does.
+    pub(super) fn change_attributes(&mut self) {
+        for n in 0..self.nodes.len() {
+            if self.now.is_multiple_of(500) && self.nodes[n].is_running(self.now) {
+                self.set_attribute(n, "lag", Some(self.now.to_string()));
+            }
+        }
+    }
+
     /// Whether the CIB has the marker of this node's current boot.
     pub(super) fn has_marker(&self, cib: &Cib, n: usize) -> bool {
         let state = coordinator::state_of(cib, self.nodes[n].id);

@@ -31,7 +31,7 @@ impl World {
     pub(super) fn schedule_early_burst(&mut self) {
         let is_early = match self.scenario.profile {
             Profile::QuickStops | Profile::SlowStops | Profile::Mixed => self.scenario.more == 0,
-            Profile::Interruptions | Profile::Generated => false,
+            Profile::Interruptions | Profile::Neighbours | Profile::Generated => false,
         };
         if is_early && let Some(burst) = self.next_burst(true) {
             self.schedule_burst(burst);

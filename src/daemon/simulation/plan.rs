@@ -250,7 +250,7 @@ impl Planner {
     fn add_commands(&mut self, mix: FaultMix, duration_ms: u64, steps: &mut Vec<Step>) {
         use OperatorCommand::*;
         let mut commands = match self.scenario.profile {
-            Profile::Interruptions => Vec::new(),
+            Profile::Interruptions | Profile::Neighbours => Vec::new(),
             Profile::QuickStops | Profile::SlowStops => vec![Standby, Move],
             Profile::Mixed => vec![Standby, Move, SetAttribute, DeleteHistory],
             Profile::Generated => {

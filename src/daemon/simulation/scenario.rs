@@ -41,6 +41,9 @@ pub enum Profile {
     Mixed,
     /// Only network interruptions of up to 4 s: nothing may stop, and no node may be fenced.
     Interruptions,
+    /// Like `QuickStops`, beside resources that crash in a loop, hang in monitors and change
+    /// attributes. Failures do not expire, so they can exclude every node.
+    Neighbours,
     /// The seed selects the nodes, the fencing and the configuration, whatever the scenario's other
     /// fields say. All faults occur, and the operator uses every command.
     Generated,
@@ -188,10 +191,21 @@ const LARGE_CLUSTER: Scenario = Scenario {
     ..THREE_VOTERS
 };
 
+/// A cluster that is never idle. It runs only when selected by name.
+const NEIGHBOURS: Scenario = Scenario {
+    name: "neighbours",
+    profile: Profile::Neighbours,
+    fencing: true,
+    stateful: true,
+    ..THREE_VOTERS
+};
+
 impl Scenario {
     /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<Self> {
-        let mut all = SCENARIOS.into_iter().chain([GENERATED, LARGE_CLUSTER]);
+        let mut all = SCENARIOS
+            .into_iter()
+            .chain([GENERATED, LARGE_CLUSTER, NEIGHBOURS]);
         all.find(|s| s.name == name)
     }
 

@@ -1,6 +1,6 @@
 //! Simulated resource agents, and the services that they start and stop.
 
-use super::workload::{Containment, DATABASE, Fencing, ServiceKind};
+use super::workload::{CRASHING, Containment, DATABASE, Fencing, HANGING, ServiceKind};
 use super::world::{DaemonEvent, SimEvent, World};
 use crate::executor::{self, Invocation, RunId};
 use crate::terms::{ExecStatus, OcfExit};
@@ -54,7 +54,12 @@ impl World {
         let slow = self.faults.slow_agents && !is_stop;
         self.checks.agents_slow |= slow;
         let mut after = 5 + self.random_below(if slow { 3_000 } else { 50 });
-        let outcome = self.choose_agent_outcome(n, &rsc, is_stop);
+        let is_checked = task == "monitor" && self.checks.active.contains_key(&key);
+        let outcome = match rsc.as_str() {
+            CRASHING if is_checked => AgentOutcome::Fails,
+            HANGING if is_checked => AgentOutcome::Hangs,
+            _ => self.choose_agent_outcome(n, &rsc, is_stop),
+        };
         if is_stop && self.checks.active.contains_key(&key) {
             self.check_unmanaged(n, &rsc);
             self.check_needless_stop(n, &rsc, &task);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::scenario::Scenario;
+use super::scenario::{Profile, Scenario};
 
 /// The name of the remote node and of its connection resource.
 pub(super) const REMOTE_NODE: &str = "r1";
@@ -12,6 +12,9 @@ pub(super) const REMOTE_NODE: &str = "r1";
 pub(super) const DATABASE: &str = "db";
 pub(super) const DATABASE_CLONE: &str = "db-clone";
 pub(super) const GROUP: &str = "grp";
+/// Neighbours that never settle: one dies soon after each start, and the other's monitors hang.
+pub(super) const CRASHING: &str = "crashing";
+pub(super) const HANGING: &str = "hanging";
 
 /// How the loss of a node is proven.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,6 +121,11 @@ impl Service {
     }
 }
 
+fn neighbours() -> String {
+    let primitive = |id| Service::new(ServiceKind::Single).primitive(id, false, false);
+    primitive(CRASHING).replace(r#"interval="5s""#, r#"interval="1s""#) + &primitive(HANGING)
+}
+
 fn meta(id: &str, name: &str, value: &str) -> String {
     format!(
         r#"<meta_attributes id="{id}-meta"><nvpair id="{id}-{name}" name="{name}" value="{value}"/>
@@ -219,15 +227,20 @@ impl Workload {
                 !scenario.fencing
             ),
         };
+        let (neighbours, failure_timeout) = match scenario.profile {
+            Profile::Neighbours => (neighbours(), "0"),
+            _ => (String::new(), "12s"),
+        };
         format!(
             r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0">
             <configuration>
             <crm_config>{expired}<cluster_property_set id="o">{}</cluster_property_set></crm_config>
-            <nodes>{nodes}</nodes><resources>{}</resources><constraints>{}</constraints>
+            <nodes>{nodes}</nodes><resources>{}{neighbours}</resources><constraints>{}</constraints>
             <rsc_defaults><meta_attributes id="rd">
             <nvpair id="rd-s" name="resource-stickiness" value="1000"/>
             <nvpair id="rd-g" name="stop-grace" value="2s"/>
-            <nvpair id="rd-f" name="failure-timeout" value="12s"/></meta_attributes></rsc_defaults>
+            <nvpair id="rd-f" name="failure-timeout" value="{failure_timeout}"/>
+            </meta_attributes></rsc_defaults>
             </configuration><status/></cib>"#,
             options
                 .into_iter()

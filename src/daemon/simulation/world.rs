@@ -540,6 +540,9 @@ impl World {
             self.step_guard(n);
         }
         self.transmit_streams();
+        if self.scenario.profile == Profile::Neighbours {
+            self.change_attributes();
+        }
         if self.now.is_multiple_of(CHECK_INTERVAL_MS) {
             self.check_stop_deadlines();
             self.check_needless_waits();
