@@ -41,13 +41,13 @@ pub(super) fn relocate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(),
         constraint.id() == Some(format!("cli-prefer-{id}").as_str())
             || constraint.id() == Some(format!("cli-ban-{id}-on-{node}").as_str())
     };
-    let root = remove_each_constraint(tool, cib.into_root(), &conflicts, false)?;
-    let root = write_constraint(tool, root, options, &node, true, until.as_deref())?;
+    let mut added = vec![constraint(options, &node, true, until.as_deref())?];
+    if let Some(current) = current.as_ref().filter(|it| options.force && **it != node) {
+        warn(tool, options, current)?;
+        added.push(constraint(options, current, false, until.as_deref())?);
+    }
+    replace_constraints(tool, &cib.into_root(), &conflicts, added)?;
     match current {
-        Some(current) if options.force && current != node => {
-            warn(tool, options, &current)?;
-            write_constraint(tool, root, options, &current, false, until.as_deref()).map(|_| ())
-        }
         None if options.force && active_count > 1 && !options.quiet => {
             let state = if options.promoted {
                 "promoted"
@@ -164,7 +164,14 @@ pub(super) fn clear(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fa
     if options.promoted && !options.expired {
         tool.warn("--promoted has no effect with --clear, unless --expired is given".to_owned());
     }
-    remove_each_constraint(tool, cib.into_root(), &should_remove, !options.quiet).map(|_| ())
+    let configured = cib.section("constraints").into_iter();
+    let removed = configured
+        .flat_map(Element::children)
+        .filter(|it| should_remove(it));
+    for id in removed.filter_map(Element::id).filter(|_| !options.quiet) {
+        tool.line(&format!("Removing constraint: {id}"))?;
+    }
+    replace_constraints(tool, cib.root(), &should_remove, Vec::new())
 }
 
 fn read(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(Cib, Facts), Failure> {
@@ -208,7 +215,8 @@ fn ban_from(
 ) -> Result<(), Failure> {
     let until = lifetime_end(tool, options)?;
     warn(tool, options, node)?;
-    write_constraint(tool, root, options, node, false, until.as_deref()).map(|_| ())
+    let ban = constraint(options, node, false, until.as_deref())?;
+    replace_constraints(tool, &root, &|_| false, vec![ban])
 }
 
 fn warn(tool: &mut Tool, options: &CrmResourceArgs, node: &str) -> Result<(), Failure> {
@@ -249,9 +257,7 @@ fn lifetime_end(tool: &mut Tool, options: &CrmResourceArgs) -> Result<Option<Str
     Ok(Some(end))
 }
 
-fn write_constraint(
-    tool: &mut Tool,
-    root: Element,
+fn constraint(
     options: &CrmResourceArgs,
     node: &str,
     prefer: bool,
@@ -261,48 +267,34 @@ fn write_constraint(
     if options.promoted {
         constraint.set("role", "Promoted");
     }
-    let mut new = root.clone();
-    let constraints = new
-        .child_or_new("configuration")
-        .child_or_new("constraints");
-    constraints.retain_children(|other| other.id() != constraint.id());
-    constraints.push(constraint);
-    tool.access.apply_patch(&root, &new)?;
-    current_root(tool)
+    Ok(constraint)
 }
 
-/// Removes each constraint in a separate change. If another client has just removed one of them,
-/// the rest are still removed.
-fn remove_each_constraint(
+/// Removes and adds constraints. A cluster gets one commit, because it would act on a state in
+/// between. A file's epoch counts each constraint, as with Pacemaker's tool.
+fn replace_constraints(
     tool: &mut Tool,
-    mut root: Element,
+    root: &Element,
     should_remove: &dyn Fn(&Element) -> bool,
-    print_removed: bool,
-) -> Result<Element, Failure> {
+    added: Vec<Element>,
+) -> Result<(), Failure> {
     let configured = root.descend(&["configuration", "constraints"]);
-    let ids: Vec<String> = configured
-        .into_iter()
-        .flat_map(Element::children)
-        .filter(|constraint| should_remove(constraint))
-        .filter_map(Element::id)
-        .map(str::to_owned)
-        .collect();
-    for id in ids {
-        let mut new = root.clone();
-        new.child_or_new("configuration")
-            .child_or_new("constraints")
-            .retain_children(|constraint| constraint.id() != Some(&id));
-        if print_removed {
-            tool.line(&format!("Removing constraint: {id}"))?;
+    let removed = configured.into_iter().flat_map(Element::children);
+    let removed = removed.filter(|it| should_remove(it)).map(|it| (it, None));
+    let (mut old, mut new) = (root.clone(), root.clone());
+    for (replaced, by) in removed.chain(added.iter().map(|it| (it, Some(it)))) {
+        let constraints = new
+            .child_or_new("configuration")
+            .child_or_new("constraints");
+        constraints.retain_children(|it| it.id() != replaced.id());
+        by.into_iter().for_each(|it| constraints.push(it.clone()));
+        if !tool.access.live() {
+            tool.access.apply_patch(&old, &new)?;
+            old = tool.access.cib()?.into_root();
+            new = old.clone();
         }
-        tool.access.apply_patch(&root, &new)?;
-        root = current_root(tool)?;
     }
-    Ok(root)
-}
-
-fn current_root(tool: &mut Tool) -> Result<Element, Failure> {
-    tool.access.cib().map(Cib::into_root)
+    tool.access.apply_patch(&old, &new).map(drop)
 }
 
 /// Whether a constraint's lifetime has expired.
