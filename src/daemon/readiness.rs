@@ -1,7 +1,9 @@
 //! Runs this node's readiness checks, periodically and on request, and records their faults.
 
 mod agents;
+mod conflicts;
 mod device_tests;
+pub(crate) mod interruptions;
 mod mistakes;
 mod prerequisites;
 mod sandbox;
@@ -180,6 +182,7 @@ async fn check(service: &Service, scope: Scope) -> Result<Vec<Fault>, String> {
     let report = diagnostics::local_report(service, doctor::host_report_request()).await;
     let findings = doctor::host_findings(&report, clock::wall_s()).into_iter();
     faults.extend(findings.map(|it| Fault::new(FaultKind::Host, it.kind, &it.what)));
+    faults.extend(interruptions::fault(service.name.as_str()));
     let now = service.raft.local();
     match online_members(&state).eq(online_members(&now)) && service.presence.snapshot().held {
         true => Ok(faults.into_iter().take(MAX_FAULTS).collect()),

@@ -131,6 +131,10 @@ impl Inspection {
         let (mut resources, mut devices) = (resources_of(&self.cib), devices_of(&self.cib));
         let mut mistakes = super::mistakes::find_duplicates(&resources);
         let mut cib = self.cib.clone();
+        if !is_change {
+            let active = resources.iter().filter(|it| self.active.contains(&it.id));
+            mistakes.extend(super::conflicts::find(&Vec::from_iter(active)).await);
+        }
         if let Scope::Change {
             configuration,
             contacts_devices,
@@ -145,6 +149,12 @@ impl Inspection {
             mistakes.retain(|it| !known.contains(it));
             let tied = newly_tied(self.cib.root(), configuration);
             resources.retain(|it| !old.contains(it) || tied.contains(&it.id));
+            if *contacts_devices && mistakes.is_empty() {
+                let resources_now = self.cib.section("resources");
+                let is_new = |id: &str| resources_now.is_none_or(|it| it.find_id(id).is_none());
+                let new = Vec::from_iter(resources.iter().filter(|it| is_new(&it.id)));
+                mistakes.extend(super::conflicts::find(&new).await);
+            }
             // A half-typed check must not run.
             for it in resources
                 .iter()

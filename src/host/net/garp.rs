@@ -160,8 +160,13 @@ impl PacketSocket {
     /// Waits up to 20 ms for a frame. If the frame is another host's claim to `ip`, returns that
     /// host's MAC.
     pub fn receive_claim(&mut self, ip: Ipv4Addr) -> Option<Mac> {
-        let (mac, claimed) = parse_arp_sender(self.rx.next().ok()?)?;
+        let (mac, claimed) = self.receive_sender()?;
         (claimed == ip && mac != self.mac).then_some(mac)
+    }
+
+    /// Waits up to 20 ms for a frame, and returns its sender if it is an ARP frame.
+    pub fn receive_sender(&mut self) -> Option<(Mac, Ipv4Addr)> {
+        parse_arp_sender(self.rx.next().ok()?)
     }
 
     /// Waits up to 20 ms for a frame. If the frame is an ARP probe for `ip`, as sent by

@@ -31,6 +31,8 @@ pub enum FaultKind {
     Validation,
     /// A resource would start, but not work as intended.
     Misconfigured,
+    /// Another host has a resource's address.
+    Conflict,
     /// A resource's unit runs where the cluster has not started it.
     StrayUnit,
     /// systemd starts a resource's unit at boot.

@@ -50,6 +50,14 @@ fn finding(fault: FaultSummary) -> Option<Finding> {
             "The cluster may take a healthy service for failed, or a dead one for running.",
             format!("crm configure edit {subject}"),
         ),
+        FaultKind::Conflict => (
+            Severity::Danger,
+            "address-conflict",
+            "Clients reach either host.",
+            format!(
+                "remove the address from that host, or choose another: crm configure edit {subject}"
+            ),
+        ),
         FaultKind::StrayUnit => (
             Severity::Danger,
             "unit-stray",

@@ -58,6 +58,7 @@ pub fn summarize_faults(faults: &[NodeFault]) -> Vec<FaultSummary> {
                     format!("{what} cannot start on {on}: {cause}")
                 }
                 FaultKind::Misconfigured => format!("{what} is misconfigured: {cause}"),
+                FaultKind::Conflict => format!("{what}: {cause}; remove it from that host"),
                 FaultKind::StrayUnit => {
                     format!("{what} runs on {on} outside the cluster's control: {cause}")
                 }
