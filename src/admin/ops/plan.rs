@@ -68,10 +68,11 @@ fn is_awaited(action: &Action, outcome: &Outcome, cib: &Cib) -> bool {
 /// Returns the transition summary lines with whitespace collapsed.
 pub fn summary(outcome: &Outcome) -> Vec<String> {
     let words = |line: String| line.split_whitespace().collect::<Vec<_>>().join(" ");
-    outcome
-        .summary
-        .iter()
-        .map(|line| words(line.text()).replace("( ", "(").replace(" )", ")"))
+    let lines = outcome.summary.iter().map(|line| words(line.text()));
+    // `crm_simulate` gives this reason for every stop without a start, also for a requested one.
+    let lines = lines.map(|line| line.replace(" due to node availability", ""));
+    lines
+        .map(|line| line.replace("( ", "(").replace(" )", ")"))
         .collect()
 }
 

@@ -14,7 +14,7 @@ pub fn move_list(constraints: &[MoveRecord], now_s: i64) -> Option<PageEntry> {
 
 fn format_move(constraint: &MoveRecord, now_s: i64) -> String {
     let it = &constraint.what;
-    let how = if it.ban { "banned from" } else { "moved to" };
+    let how = if it.ban { "banned from" } else { "prefers" };
     let node = it.node.as_deref().unwrap_or("some nodes");
     let role = it
         .role

@@ -106,6 +106,13 @@ impl RootCauseSearch<'_> {
         if !promoted && let Some(why) = self.why_promotion_forbidden(rsc, node) {
             return Some(why);
         }
+        let winners = match promoted {
+            true => vec![(rsc, node)],
+            false => promoted_rivals(outcome, rsc),
+        };
+        if let Some(why) = (winners.iter()).find_map(|it| why_clone_prefers(outcome, it.0, it.1)) {
+            return Some(why);
+        }
         // A constraint outweighs the agent's promotion score.
         let mut found = constraint_contributions(outcome, rsc);
         found.retain(|it| (it.score > Score::ZERO) == promoted);
@@ -196,6 +203,25 @@ impl RootCauseSearch<'_> {
         let ban = bans.find(|it| it.score.is_minus_infinite())?;
         Some(cause_text::describe_cause(outcome, &ban.cause))
     }
+}
+
+/// Names the location of the whole clone, such as a move, that outweighs all promotion scores.
+fn why_clone_prefers(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+    let top = outcome.facts.top_of(rsc);
+    let decisive = |node| {
+        let mut all = outcome.causes.score_contributions(top, node);
+        all.find(|it| it.score == Score::INFINITY && matches!(it.cause, Cause::Location { .. }))
+    };
+    let mut instances = placed_instances(outcome, top).into_iter();
+    if instances.any(|(_, other)| other != node && decisive(other).is_some()) {
+        return None;
+    }
+    Some(format!(
+        "{} prefers {}: {}",
+        cause_text::display_name(outcome, top),
+        cause_text::name(outcome, node),
+        describe_contribution(outcome, decisive(node)?)
+    ))
 }
 
 /// Returns the constraints' contributions to an instance's promotion score.

@@ -259,6 +259,13 @@ fn moved_dependent_explains_the_switchover() {
 }
 
 #[test]
+fn moved_clone_explains_the_switchover() {
+    let (rsc, node) = ("dbs".to_owned(), "b".to_owned());
+    let moved = Cluster::new(&[DB, SCORES]).apply(SuggestedAction::Move { rsc, node });
+    moved.expect("dbs", &["demoted", "location cli-prefer-dbs"]);
+}
+
+#[test]
 fn pending_operation_is_not_reported_as_complete() {
     let cluster = Cluster::new(&[
         "primitive erp ocf:systole:Dummy op start timeout=50s\nlocation here erp 10: b",
