@@ -30,6 +30,29 @@ async fn propose(raft: &Raft, command: Command) -> Result<WriteResponse, raft::E
     raft.propose(command.from(origin).at(wall_s())).await
 }
 
+/// Whether these are units that have just been added. A package starts its unit on every node.
+fn is_adoption(state: &raft::State, incident: &Incident) -> bool {
+    const RECENT_S: i64 = 30;
+    let recent = || {
+        state
+            .history
+            .entries()
+            .filter(|it| wall_s() - it.time_s < RECENT_S)
+    };
+    let Some(resources) = state.cib.section("resources") else {
+        return false;
+    };
+    // The history names a new group, not its members.
+    let added = recent()
+        .flat_map(|it| &it.objects)
+        .filter(|it| it.how == raft::ObjectChangeKind::Added);
+    let added = Vec::from_iter(added.filter_map(|it| resources.find_id(&it.id)));
+    incident.resources.iter().all(|id| {
+        let mut found = added.iter().filter_map(|it| it.find_id(id));
+        found.any(|it| it.get("class") == Some("systemd"))
+    })
+}
+
 /// Records incidents in order, as soon as the cluster accepts writes.
 #[derive(Clone)]
 pub(super) struct IncidentRecorder(mpsc::Sender<(IncidentKind, Incident)>);
@@ -48,7 +71,10 @@ impl IncidentRecorder {
                         it.resources == incident.resources
                             && incident.from_ms - it.from_ms < Self::REPEAT_MS
                     };
-                    if kind.recorded(raft.local().cib.status()).any(is_same) {
+                    let state = raft.local();
+                    if kind.recorded(state.cib.status()).any(is_same)
+                        || is_adoption(&state, &incident)
+                    {
                         continue;
                     }
                     tracing::error!(

@@ -40,6 +40,7 @@ mod notifications;
 mod outcome;
 mod pair;
 mod preflight;
+mod problems;
 mod process_alias;
 mod readiness;
 mod reload;

@@ -14,6 +14,7 @@ pub mod forecast;
 pub mod incidents;
 pub mod pair;
 pub(crate) mod pending_ops;
+pub mod problem_record;
 pub mod problems;
 pub mod quorum;
 pub mod readiness;

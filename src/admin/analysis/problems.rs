@@ -8,8 +8,10 @@ use super::{
     explain::{self, ExplainContext},
     fencing_attempts::FencingAttempts,
     incidents::IncidentKind,
-    pending_ops, readiness,
-    service::pending_state,
+    pending_ops,
+    problem_record::{ProblemKind, recorded_problems},
+    readiness,
+    service::{Impairment, Service, ServiceState, pending_state, services, services_of},
 };
 use crate::{
     cib::Cib,
@@ -29,6 +31,8 @@ const SLOW_OPERATION_S: i64 = 10;
 
 /// Seconds for which a resource that was active on several nodes stays listed.
 const OVERLAP_SHOWN_S: i64 = 86_400;
+/// Seconds for which that is an open problem.
+const OVERLAP_OPEN_S: i64 = 60;
 
 /// One problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +45,25 @@ pub struct ClusterProblem {
     pub is_sentence: bool,
     /// Command that shows details or fixes the problem.
     pub look: String,
+    /// Its kind and subject in the record. `None` if it is only worth a line in the status.
+    pub class: Option<(ProblemKind, String)>,
+}
+
+impl ClusterProblem {
+    /// Returns the description, with the name of the object.
+    pub fn sentence(&self) -> String {
+        match self.is_sentence {
+            true => self.why.clone(),
+            false => format!("{}: {}", self.what, self.why),
+        }
+    }
+}
+
+fn service_class(facts: &Facts, kind: ProblemKind, rsc: RscIdx) -> Option<(ProblemKind, String)> {
+    Some((
+        kind,
+        format!("resource {}", facts.rscs[facts.root_of(rsc)].xml_id),
+    ))
 }
 
 /// An election does not take this long.
@@ -78,8 +101,40 @@ fn lacks_working_disks(cluster: &ClusterStatus) -> bool {
     failed > 0 && 2 * failed >= voters.count()
 }
 
-/// Returns all problems: cluster first, then nodes, then resources, then latent faults.
+/// Returns what is wrong now, each with its course if it is on record, and the recorded problems of
+/// services that have not proven to be over.
 pub fn find_problems(
+    cib: &Cib,
+    facts: &Facts,
+    cluster: Option<&ClusterStatus>,
+) -> Vec<ClusterProblem> {
+    let mut found = current_problems(cib, facts, cluster);
+    let record = recorded_problems(cib).into_iter();
+    for open in record.filter(|it| it.is_open() && it.subject.starts_with("resource ")) {
+        let is_about = |it: &&mut ClusterProblem| match &it.class {
+            Some((_, subject)) => *subject == open.subject,
+            None => open
+                .about
+                .iter()
+                .any(|id| it.what.strip_prefix("resource ") == Some(id)),
+        };
+        if let Some(it) = found.iter_mut().find(is_about) {
+            it.why += &format!(" ({})", open.describe_course());
+        } else if open.failures > 1 && cluster.is_none_or(|it| it.quorate) {
+            found.push(ClusterProblem {
+                why: format!("{} ({})", open.latest, open.describe_course()),
+                what: open.subject,
+                is_sentence: true,
+                look: open.command,
+                class: None,
+            });
+        }
+    }
+    found
+}
+
+/// Returns what is wrong now: cluster first, then nodes, then resources, then latent faults.
+pub(super) fn current_problems(
     cib: &Cib,
     facts: &Facts,
     cluster: Option<&ClusterStatus>,
@@ -89,6 +144,7 @@ pub fn find_problems(
         found.push(ClusterProblem {
             what: "cluster".into(),
             why: why.into(),
+            class: None,
             is_sentence: false,
             look: "crm doctor".into(),
         });
@@ -103,6 +159,7 @@ pub fn find_problems(
     found.extend(degraded.map(|node| ClusterProblem {
         what: format!("node {}", node.name),
         why: node.symptom().into(),
+        class: Some((ProblemKind::NodeDegraded, format!("node {}", node.name))),
         is_sentence: false,
         look: "crm doctor".into(),
     }));
@@ -115,19 +172,28 @@ pub fn find_problems(
         };
         ExplainContext::with_input(cib.clone(), input)
     };
-    let mut awaited = None;
+    let (mut awaited, services) = (None, services(cib, facts, cluster));
     for top in facts.top.iter().copied() {
         let (unhealthy, others): (Vec<RscIdx>, Vec<RscIdx>) = primitives_to_check(facts, top)
             .into_iter()
             .partition(|rsc| is_unhealthy(facts, *rsc));
+        let parts = services_of(facts, top, &services);
         if !unhealthy.is_empty() {
             let outcome = &planned.get_or_insert_with(plan).outcome;
+            let awaited =
+                awaited.get_or_insert_with(|| pending_ops::awaited_operations(cib, outcome));
+            let kind = match parts.iter().any(|it| it.is_down()) {
+                true => Some(ProblemKind::ServiceDown),
+                false if parts.iter().any(|it| it.state == ServiceState::Waiting) => None,
+                false => Some(ProblemKind::ServiceDegraded),
+            };
+            let class = kind.and_then(|kind| service_class(facts, kind, top));
             found.extend(planned_outcome_problems(
                 facts,
                 outcome,
-                top,
+                (top, class),
                 &unhealthy,
-                awaited.get_or_insert_with(|| pending_ops::awaited_operations(cib, outcome)),
+                awaited,
             ));
         }
         if lacks_promotion(facts, top) {
@@ -140,8 +206,13 @@ pub fn find_problems(
                 why: why.trim_end_matches('.').to_owned(),
                 is_sentence: true,
                 look: format!("crm explain {id}"),
+                class: service_class(facts, ProblemKind::ServiceDown, top),
             }));
         }
+        let impaired = parts
+            .iter()
+            .find(|it| it.is_available() && !it.impaired_on.is_empty());
+        found.extend(impaired.map(|it| instances_problem(facts, top, it)));
         found.extend(others.into_iter().filter_map(|rsc| {
             slow_operation_problem(facts, rsc).or_else(|| leftover_problem(facts, rsc))
         }));
@@ -159,6 +230,7 @@ pub fn find_problems(
                     },
                     it.object
                 ),
+                class: Some((ProblemKind::NotReady, format!("{} {}", it.kind, it.object))),
                 why: it.text,
                 is_sentence: true,
                 look: it.command,
@@ -170,6 +242,8 @@ pub fn find_problems(
             .filter(|it| facts.now_s - it.from_ms / 1000 < OVERLAP_SHOWN_S)
             .map(|it| ClusterProblem {
                 what: "cluster".into(),
+                class: (facts.now_s - it.from_ms / 1000 < OVERLAP_OPEN_S)
+                    .then(|| (ProblemKind::Overlap, "overlap".into())),
                 why: format!(
                     "{} at {}: check the data",
                     it.describe_overlap(),
@@ -185,11 +259,53 @@ pub fn find_problems(
         .filter(|_| cluster.is_none_or(|it| it.quorate));
     found.extend(faults.map(|it| ClusterProblem {
         what: format!("node {}", it.nodes[0]),
+        class: Some((ProblemKind::NotReady, format!("readiness {}", it.subject))),
         why: it.text,
         is_sentence: true,
         look: "crm doctor".into(),
     }));
     found
+}
+
+/// Describes a clone that serves with fewer instances than it could.
+fn instances_problem(facts: &Facts, top: RscIdx, service: &Service) -> ClusterProblem {
+    let (id, (usable, wanted)) = (&facts.rscs[top].xml_id, service.instances());
+    let reasons = service
+        .impaired_on
+        .iter()
+        .take(3)
+        .map(|(node, impairment)| match impairment {
+            Impairment::Unpromotable => format!(
+                "the one on {node} has a negative promotion score, so it may not be replicating"
+            ),
+            Impairment::Stopped => {
+                let is_there = |it: &&FailedOp| {
+                    facts.nodes[it.node].name == node.as_str() && facts.top_of(it.rsc) == top
+                };
+                let failure = facts.failed_ops.iter().rfind(is_there);
+                format!(
+                    "one is stopped after a failed {}",
+                    failure.map_or("action".into(), |it| describe_failure(facts, it))
+                )
+            }
+        });
+    let is_stopped = service
+        .impaired_on
+        .iter()
+        .any(|it| it.1 == Impairment::Stopped);
+    ClusterProblem {
+        what: format!("resource {id}"),
+        why: format!(
+            "{id} has {usable} of {wanted} usable instances: {}",
+            Vec::from_iter(reasons).join("; ")
+        ),
+        is_sentence: true,
+        look: match is_stopped {
+            true => format!("crm explain {id}, then crm resource refresh {id}"),
+            false => format!("crm explain {id}"),
+        },
+        class: service_class(facts, ProblemKind::ServiceDegraded, top),
+    }
 }
 
 /// Whether a running promotable clone should have a promoted instance but has none.
@@ -214,7 +330,7 @@ fn lacks_promotion(facts: &Facts, top: RscIdx) -> bool {
 fn planned_outcome_problems(
     facts: &Facts,
     outcome: &Outcome,
-    top: RscIdx,
+    (top, class): (RscIdx, Option<(ProblemKind, String)>),
     unhealthy: &[RscIdx],
     awaited: &std::collections::BTreeMap<String, String>,
 ) -> Vec<ClusterProblem> {
@@ -249,24 +365,15 @@ fn planned_outcome_problems(
             ),
             is_sentence: true,
             look: format!("crm explain {owner}"),
+            class: class.clone(),
         })
         .collect()
 }
 
 /// Formats the problems as a status section; `None` if there are none.
 pub fn problems_section(problems: &[ClusterProblem]) -> Option<PageEntry> {
-    let line = |problem: &ClusterProblem| {
-        let ClusterProblem {
-            what,
-            why,
-            look: command,
-            ..
-        } = problem;
-        PageEntry::Item(match problem.is_sentence {
-            true => format!("{why}; details: {command}"),
-            false => format!("{what}: {why}; details: {command}"),
-        })
-    };
+    let line =
+        |it: &ClusterProblem| PageEntry::Item(format!("{}; details: {}", it.sentence(), it.look));
     let lines: Vec<PageEntry> = problems.iter().map(line).collect();
     (!lines.is_empty()).then(|| PageEntry::List("Problems".into(), lines))
 }
@@ -319,8 +426,17 @@ fn node_problem(
         ),
         _ => format!("crm explain node {}", it.name),
     };
+    let kind = match it.online {
+        true if it.unclean => Some(ProblemKind::NodeLost),
+        true if !it.pending => Some(ProblemKind::NodeDegraded),
+        false if !it.pending && (it.expected_up || proof.is_some()) => Some(ProblemKind::NodeLost),
+        // The operator has taken it out of service.
+        _ if it.standby || it.maintenance => None,
+        _ => Some(ProblemKind::NodeAbsent),
+    };
     Some(ClusterProblem {
         what: format!("node {}", it.name),
+        class: kind.map(|kind| (kind, format!("node {}", it.name))),
         why,
         is_sentence: false,
         look: command,
@@ -376,6 +492,7 @@ fn slow_operation_problem(facts: &Facts, rsc: RscIdx) -> Option<ClusterProblem> 
         ),
         is_sentence: false,
         look: format!("crm explain {id}"),
+        class: None,
     })
 }
 
@@ -390,6 +507,7 @@ fn leftover_problem(facts: &Facts, rsc: RscIdx) -> Option<ClusterProblem> {
             why: "no longer configured, but still running".into(),
             is_sentence,
             look: format!("crm explain {id}"),
+            class: None,
         });
     }
     Some(ClusterProblem {
@@ -397,6 +515,7 @@ fn leftover_problem(facts: &Facts, rsc: RscIdx) -> Option<ClusterProblem> {
         why: format!("it failed: {}", last_failure(facts, rsc)?),
         is_sentence,
         look: format!("crm explain {id}, then crm resource cleanup {id}"),
+        class: None,
     })
 }
 
@@ -418,8 +537,22 @@ pub(super) fn is_target_stopped(facts: &Facts, rsc: RscIdx) -> bool {
 
 /// Describes the resource's most recent failure shown in the status.
 fn last_failure(facts: &Facts, rsc: RscIdx) -> Option<String> {
-    let of = |failed: &&FailedOp| failed.rsc == rsc && !is_masked_probe_failure(facts, failed);
-    let failed = facts.failed_ops.iter().rev().find(of)?;
+    let of = |failed: &&FailedOp| failed.rsc == rsc && is_failure(facts, failed);
+    let failed = facts
+        .failed_ops
+        .iter()
+        .filter(of)
+        .max_by_key(|it| failure_time_s(facts, it))?;
+    Some(describe_failure(facts, failed))
+}
+
+/// Returns when an operation failed, on its node's clock.
+pub(super) fn failure_time_s(facts: &Facts, failed: &FailedOp) -> Option<i64> {
+    facts.history.at(failed.entry.0).recorded.ops[failed.entry.1].last_rc_change
+}
+
+/// Describes a failure as `TASK on NODE: RESULT, REASON`.
+pub(crate) fn describe_failure(facts: &Facts, failed: &FailedOp) -> String {
     let (entry, at) = failed.entry;
     let op = &facts.history.at(entry).recorded.ops[at];
     let key = failed.key.parse::<OpKey>();
@@ -435,17 +568,15 @@ fn last_failure(facts: &Facts, rsc: RscIdx) -> Option<String> {
         .get("exit-reason")
         .filter(|text| !text.is_empty());
     let reason = reason.map(|text| format!(", {text}"));
-    Some(format!(
-        "{task} on {node}: {result}{}",
-        reason.unwrap_or_default()
-    ))
+    format!("{task} on {node}: {result}{}", reason.unwrap_or_default())
 }
 
-fn is_masked_probe_failure(facts: &Facts, failed: &FailedOp) -> bool {
+/// Whether this is more than a probe which has found that the resource cannot run on its node.
+pub(crate) fn is_failure(facts: &Facts, failed: &FailedOp) -> bool {
     let (entry, at) = failed.entry;
     let probe = facts.history.at(entry).recorded.ops[at].is_probe();
     let rc = OcfExit(failed.rc);
-    probe && (rc == OcfExit::NOT_INSTALLED || rc == OcfExit::INVALID_PARAM)
+    !probe || rc != OcfExit::NOT_INSTALLED && rc != OcfExit::INVALID_PARAM
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@
 //! A service is available from the end of its start to the beginning of its stop. For a promotable
 //! clone, promotion and demotion take their place.
 
+mod instances;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
@@ -17,6 +19,7 @@ use crate::xml::Element;
 
 use super::pair::{self, Election};
 use super::problems::is_target_stopped;
+pub use instances::Impairment;
 
 /// The state of a service, from the worst to the least urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -38,7 +41,7 @@ pub enum ServiceState {
     Stopping,
     /// A start or promotion is in progress.
     Starting,
-    /// Available, although an instance has failed or is blocked.
+    /// Available, although an instance has failed, is blocked, or is of no use.
     Degraded,
     /// Available.
     Running,
@@ -81,12 +84,26 @@ pub struct Service {
     pub wanted: bool,
     /// The nodes on which it is available to clients.
     pub available_on: Vec<String>,
+    /// The nodes on which an instance runs, in any role.
+    pub active_on: Vec<String>,
+    /// The nodes that are up, but whose instance of a clone is missing or of no use.
+    pub impaired_on: Vec<(String, Impairment)>,
 }
 
 impl Service {
     /// Whether clients can use the service on some node.
     pub fn is_available(&self) -> bool {
         !self.available_on.is_empty()
+    }
+
+    /// Returns the number of usable instances, and the number that the nodes which are up could run.
+    pub fn instances(&self) -> (usize, usize) {
+        let is_usable = |node: &&String| self.impaired_on.iter().all(|it| it.0 != **node);
+        let usable = self.active_on.iter().filter(is_usable).count();
+        (
+            usable,
+            (usable + self.impaired_on.len()).max(self.wanted.into()),
+        )
     }
 
     /// Whether the service should run and is known to be unavailable.
@@ -113,6 +130,12 @@ pub fn services(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Se
     }
     let services = instances.into_iter().map(|(id, instances)| {
         let mut service = evaluate(facts, id, &instances, &waiting);
+        if service.wanted {
+            service.impaired_on = instances::impaired_instances(cib, facts, id, &instances);
+        }
+        if service.state == ServiceState::Running && !service.impaired_on.is_empty() {
+            service.state = ServiceState::Degraded;
+        }
         if let Some(cluster) = cluster.filter(|cluster| !cluster.quorate) {
             limit_to_local_node(&mut service, cluster);
         }
@@ -306,11 +329,22 @@ fn evaluate(facts: &Facts, id: &str, instances: &[RscIdx], waiting: &BTreeSet<&s
         true if any(&|rsc| is_target_stopped(facts, rsc)) => ServiceState::Stopped,
         true => ServiceState::Waiting,
     };
+    let working = instances
+        .iter()
+        .map(|it| &facts.rscs[*it])
+        .filter(|it| !it.flags.failed && !it.flags.start_pending);
+    let active = working
+        .flat_map(|it| &it.active)
+        .filter(|it| is_up(facts, **it));
     Service {
         id: id.to_owned(),
         state,
         wanted,
         available_on,
+        active_on: active
+            .map(|node| facts.nodes[*node].name.to_string())
+            .collect(),
+        impaired_on: Vec::new(),
     }
 }
 

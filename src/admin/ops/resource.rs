@@ -205,6 +205,7 @@ pub fn inject_failure(access: &mut dyn Access, id: &str, node: &str) -> Result<(
         container: None,
         shutdown_lock: None,
         ignore_failure: false,
+        recurrence: Default::default(),
     };
     let identity = NodeIdentity::new(&node.id, node.name.clone());
     let command = record::result(&identity, &execution, FailCountOffsets::from_cib(&cib));

@@ -51,7 +51,9 @@ pub use options::DisplayOptions;
 pub use page::{PageEntry, TextPage};
 #[doc(hidden)]
 pub use paths::{format_path, lost_paths};
-pub use protection::{FenceDevice, Protection, fence_device_states, fence_devices, protections};
+pub use protection::{
+    FenceDevice, Protection, current_proof, fence_device_states, fence_devices, protections,
+};
 pub use resources::resource_list;
 #[doc(hidden)]
 pub use resources::{entry, shown_role, state_line};

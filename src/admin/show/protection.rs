@@ -77,7 +77,7 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
 
 /// Returns how the loss of an offline node was proven, ignoring a proof left over from an earlier
 /// loss.
-fn current_proof(state: &Element) -> Option<&str> {
+pub fn current_proof(state: &Element) -> Option<&str> {
     let proof = state.get("proof")?;
     let incarnation = state.get("incarnation");
     let is_fenced = state.get("crm-debug-origin") == Some("fencing")

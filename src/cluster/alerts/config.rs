@@ -38,6 +38,7 @@ pub struct AlertFilter {
     nodes: bool,
     fencing: bool,
     resources: bool,
+    problems: bool,
     /// Selected attribute names. `None` selects no attributes; an empty list selects all.
     attributes: Option<Vec<String>>,
 }
@@ -49,6 +50,7 @@ impl AlertFilter {
             AlertKind::Node { .. } => self.nodes,
             AlertKind::Fencing { .. } => self.fencing,
             AlertKind::Resource { .. } => self.resources,
+            AlertKind::Problem(_) => self.problems,
             AlertKind::Attribute { name, .. } => self
                 .attributes
                 .as_ref()
@@ -56,7 +58,7 @@ impl AlertFilter {
         }
     }
 
-    fn read(alert: &Element) -> Self {
+    fn read(alert: &Element, sets: &SetEvaluator, env: &[(String, String)]) -> Self {
         let select = alert.child("select");
         let has = |tag| select.is_some_and(|s| s.child(tag).is_some());
         let attributes = select.and_then(|s| s.child("select_attributes")).map(|s| {
@@ -70,8 +72,19 @@ impl AlertFilter {
             has("select_fencing"),
             has("select_resources"),
         );
-        let selects_defaults = !nodes && !fencing && !resources && attributes.is_none();
+        let selects_nothing = !nodes && !fencing && !resources && attributes.is_none();
+        let agent = alert.get("path").and_then(|it| it.rsplit('/').next());
+        // With a style, the mails imitate another program's.
+        let is_for_people = agent.is_some_and(|it| AGENTS_FOR_PEOPLE.contains(&it))
+            && env.iter().all(|(name, _)| name != "email_style");
+        let chosen = sets
+            .values(alert, "meta_attributes")
+            .get("problems")
+            .and_then(text::boolean);
+        let problems = chosen.unwrap_or(is_for_people && selects_nothing);
+        let selects_defaults = selects_nothing && !problems;
         Self {
+            problems,
             nodes: nodes || selects_defaults,
             fencing: fencing || selects_defaults,
             resources: resources || selects_defaults,
@@ -80,6 +93,8 @@ impl AlertFilter {
     }
 }
 
+/// The agents that get problems instead of events, unless the alert selects events.
+const AGENTS_FOR_PEOPLE: [&str; 2] = ["alert_mail", "alert_webhook"];
 const DEFAULT_TIMEOUT_MS: u64 = 30_000;
 const DEFAULT_TIMESTAMP_FORMAT: &str = "%H:%M:%S.%06N";
 
@@ -141,6 +156,13 @@ pub fn receivers(cib: &Cib, at: &Moment) -> Vec<AlertRecipient> {
     found
 }
 
+/// Returns the receivers that are told of problems.
+pub fn problem_recipients(cib: &Cib, at: &Moment) -> Vec<AlertRecipient> {
+    let mut all = receivers(cib, at);
+    all.retain(|it| it.select.problems);
+    all
+}
+
 fn collect_recipients(
     alert: &Element,
     (id, path): (&str, &str),
@@ -154,7 +176,7 @@ fn collect_recipients(
         id: id.to_owned(),
         path: path.into(),
         recipient: None,
-        select: AlertFilter::read(alert),
+        select: AlertFilter::read(alert, sets, &env),
         timeout_ms: meta.timeout_ms,
         timestamp_format: meta.timestamp_format.clone(),
         env,

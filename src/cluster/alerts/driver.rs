@@ -9,6 +9,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::cib::Cib;
 use crate::process::{self, ProcessExit, ProcessSpec};
 
+use super::config::AlertRecipient;
+use super::environment::build_call;
 use super::machine::AlertDispatcher;
 use super::types::{AlertCall, AlertEvent, Effect, Event};
 
@@ -52,6 +54,7 @@ enum AlertControl {
 pub struct Handle {
     events: mpsc::Sender<Event>,
     control: mpsc::UnboundedSender<AlertControl>,
+    config: Arc<Config>,
 }
 
 impl std::fmt::Debug for AlertControl {
@@ -78,6 +81,16 @@ impl Handle {
         }
     }
 
+    /// Runs one receiver's agent outside the queues, and returns whether it has succeeded.
+    pub fn deliver(
+        &self,
+        receiver: &AlertRecipient,
+        event: &AlertEvent,
+    ) -> impl Future<Output = bool> + use<> {
+        let (config, call) = (Arc::clone(&self.config), build_call(receiver, event, 0));
+        async move { call_agent(&config, call, std::future::pending()).await }
+    }
+
     /// Waits for running and queued calls. Kills agents that outlast the longest timeout.
     pub async fn finish(&self) {
         let (done, finished) = oneshot::channel();
@@ -101,15 +114,20 @@ pub fn start(config: Config) -> Handle {
     }
     let (events, inbox) = mpsc::channel(QUEUE_CAPACITY);
     let (control, control_inbox) = mpsc::unbounded_channel();
+    let config = Arc::new(config);
     let driver = AlertDriver {
         machine: AlertDispatcher::default(),
-        config: Arc::new(config),
+        config: Arc::clone(&config),
         results: mpsc::unbounded_channel(),
         stop: watch::Sender::new(false),
         finishing: None,
     };
     tokio::spawn(driver.run(inbox, control_inbox));
-    Handle { events, control }
+    Handle {
+        events,
+        control,
+        config,
+    }
 }
 
 struct AlertDriver {
@@ -203,11 +221,11 @@ impl AlertDriver {
     }
 }
 
-/// Runs one agent to completion. Failures are only logged. // rules/cluster §17.2
-async fn call_agent(config: &Config, call: AlertCall, stop: impl Future<Output = ()>) {
+/// Runs one agent, logs a failure, and returns whether it has succeeded. // rules/cluster §17.2
+async fn call_agent(config: &Config, call: AlertCall, stop: impl Future<Output = ()>) -> bool {
     let output = process::run(process_spec(config, &call), stop).await;
     let reason = match output.how {
-        ProcessExit::Exited(0) => return,
+        ProcessExit::Exited(0) => return true,
         ProcessExit::Exited(code) => format!("exit status {code}"),
         ProcessExit::Signaled(signal) => process::signal_text(signal),
         ProcessExit::TimedOut => format!("timed out after {} ms and was killed", call.timeout_ms),
@@ -223,6 +241,7 @@ async fn call_agent(config: &Config, call: AlertCall, stop: impl Future<Output =
         "alert {receiver}: agent {path} failed: {reason}: {}",
         stderr.trim()
     );
+    false
 }
 
 fn process_spec(config: &Config, call: &AlertCall) -> ProcessSpec {

@@ -1,7 +1,21 @@
 //! Environment variables passed to alert agents. // rules/cluster §17.3
 
 use super::config::AlertRecipient;
-use super::types::{AlertEvent, AlertKind, Moment};
+use super::types::{AlertCall, AlertEvent, AlertKind, Moment};
+
+/// Returns the call that tells a receiver of an event.
+pub(super) fn build_call(
+    receiver: &AlertRecipient,
+    event: &AlertEvent,
+    sequence: u64,
+) -> AlertCall {
+    AlertCall {
+        receiver: receiver.id.clone(),
+        path: receiver.path.clone(),
+        env: build_environment(receiver, event, sequence),
+        timeout_ms: receiver.timeout_ms,
+    }
+}
 
 /// Builds the environment of one call. The alert's parameters come first, so that they cannot
 /// override the `CRM_alert_*` variables.
@@ -63,6 +77,16 @@ pub(super) fn build_environment(
             variables.push(("attribute_name", name.clone()));
             variables.push(("attribute_value", value.clone()));
         }
+        AlertKind::Problem(it) => variables.extend([
+            ("problem_id", it.id.clone()),
+            ("state", it.state.to_owned()),
+            ("problem", it.class.to_owned()),
+            ("severity", it.severity.to_owned()),
+            ("cluster", it.cluster.clone()),
+            ("subject", it.subject.clone()),
+            ("desc", it.summary.clone()),
+            ("details", it.details.clone()),
+        ]),
     }
     let variables = variables
         .into_iter()

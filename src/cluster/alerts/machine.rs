@@ -59,12 +59,7 @@ impl AlertDispatcher {
         let receivers = receivers(cib, &event.at).into_iter();
         for receiver in receivers.filter(|receiver| receiver.select.matches(&event.what)) {
             self.sequence += 1;
-            let call = AlertCall {
-                receiver: receiver.id.clone(),
-                path: receiver.path.clone(),
-                env: environment::build_environment(&receiver, event, self.sequence),
-                timeout_ms: receiver.timeout_ms,
-            };
+            let call = environment::build_call(&receiver, event, self.sequence);
             let longest = self.timeouts.entry(receiver.id.clone()).or_default();
             *longest = receiver.timeout_ms.max(*longest);
             let Some(waiting) = self.running.get_mut(&receiver.id) else {

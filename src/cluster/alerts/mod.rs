@@ -14,6 +14,8 @@ mod machine;
 
 pub mod driver;
 
+pub use config::problem_recipients;
 pub use config::{AlertFilter, AlertRecipient, receivers};
 pub use machine::AlertDispatcher;
+pub use types::ProblemNotice;
 pub use types::{AlertCall, AlertEvent, AlertKind, Effect, Event, Moment};

@@ -66,6 +66,29 @@ pub enum AlertKind {
         /// New value; empty if deleted.
         value: String,
     },
+    /// A problem began or ended.
+    Problem(ProblemNotice),
+}
+
+/// A message for people about one or more problems.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProblemNotice {
+    /// The ids of the problems, separated by spaces.
+    pub id: String,
+    /// `open` or `closed`.
+    pub state: &'static str,
+    /// The kind of the worst one.
+    pub class: &'static str,
+    /// `critical` or `warning`.
+    pub severity: &'static str,
+    /// The cluster's name.
+    pub cluster: String,
+    /// The affected object.
+    pub subject: String,
+    /// One sentence.
+    pub summary: String,
+    /// Several lines, with times and the command that shows more.
+    pub details: String,
 }
 
 impl AlertKind {
@@ -76,6 +99,7 @@ impl AlertKind {
             AlertKind::Fencing { .. } => "fencing",
             AlertKind::Resource { .. } => "resource",
             AlertKind::Attribute { .. } => "attribute",
+            AlertKind::Problem(_) => "problem",
         }
     }
 }

@@ -268,7 +268,10 @@ async fn start_presence(
     })?;
     presence.send(presence::Event::Startup(node.startup)).await;
     let renewals = Mutex::new(RenewalSender::new(&paths.data));
-    presence.on_renewal(move |view| renewals.lock().expect("lock is not poisoned").send(view));
+    presence.on_renewal(move |view| {
+        renewals.lock().expect("lock is not poisoned").send(view);
+        crate::readiness::interruptions::on_renewal(view);
+    });
     Ok((presence, effects))
 }
 

@@ -147,6 +147,15 @@ impl RunningNode {
                 paths.is_system(),
             ));
         }
+        let recorder = crate::problems::Recorder {
+            raft: raft.clone(),
+            name: config.name.clone(),
+            coordinator: self.components.coordinator.clone(),
+            presence: presence.clone(),
+            alerts: self.components.alerts.clone(),
+            is_shutting_down: Arc::clone(&self.is_shutting_down),
+        };
+        tokio::spawn(recorder.run());
         tokio::spawn(cib_files::run_loop(raft.clone(), paths.clone()));
         tokio::spawn(pair::retire_when_replaced(raft.clone(), paths.data.clone()));
         if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {

@@ -1,4 +1,4 @@
-//! The alert agent `alert_mail`, which mails each event through sendmail or an SMTP server.
+//! The alert agent `alert_mail`, which mails problems or events through sendmail or an SMTP server.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -86,7 +86,8 @@ fn run(env: &Env) -> Result<(), OcfError> {
     let fields = env.iter().filter_map(|(name, value)| {
         Some(format!("{}={value}\n", name.strip_prefix("CRM_alert_")?))
     });
-    let (to, body) = ([to.to_owned()], String::from_iter(fields));
+    let body = variable(env, "CRM_alert_details").map_or_else(|| fields.collect(), str::to_owned);
+    let to = [to.to_owned()];
     let message = Message {
         from,
         to: &to,
@@ -162,6 +163,14 @@ fn plain_subject(env: &Env) -> String {
     let [name, value] = ["attribute_name", "attribute_value"].map(|it| field(env, it));
     match field(env, "kind") {
         "node" => format!("[cluster] node {node} is {desc}"),
+        "problem" => match field(env, "state") {
+            "closed" => format!("[{}] resolved: {desc}", field(env, "cluster")),
+            _ => format!(
+                "[{}] {}: {desc}",
+                field(env, "cluster"),
+                field(env, "severity")
+            ),
+        },
         "fencing" => format!("[cluster] fencing of {node}"),
         "attribute" => format!("[cluster] {name} of {node} is '{value}'"),
         "resource" => format!("[cluster] {rsc}: {task} on {node}: {desc}"),

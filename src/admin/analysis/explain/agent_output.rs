@@ -3,6 +3,8 @@
 use super::{ExplainContext, types::AgentFailure};
 use crate::{
     access::{Access, send_request},
+    analysis::problem_record::{RecordedProblem, recorded_problems},
+    analysis::problems::{describe_failure, failure_time_s},
     executor::FailureOutput,
     policy::RscIdx,
     show::time::Time,
@@ -12,8 +14,54 @@ use crate::{
 /// Maximum number of lines shown per run; the node's log has more.
 const MAX_LINES_PER_RUN: usize = 10;
 
-/// Returns the agent output for the current failures of a resource and its members. The result is
-/// empty if the user is not authorized or the command works on a CIB file.
+/// Maximum number of runs shown.
+const MAX_RUNS: usize = 3;
+
+/// Returns the open problem of a resource's service.
+fn open_problem(context: &ExplainContext, rsc: RscIdx) -> Option<RecordedProblem> {
+    let facts = &context.outcome.facts;
+    let subject = format!("resource {}", facts.rscs[facts.root_of(rsc)].xml_id);
+    let mut record = recorded_problems(&context.cib).into_iter();
+    record.find(|it| it.is_open() && it.subject == subject)
+}
+
+/// Describes the last failure of a resource unless `said` has its reason, and its open problem.
+pub(super) fn describe_recent_failures(
+    context: &ExplainContext,
+    rsc: RscIdx,
+    said: &str,
+) -> Vec<String> {
+    let facts = &context.outcome.facts;
+    let inside = facts.descend(rsc);
+    let failed = facts
+        .failed_ops
+        .iter()
+        .filter(|it| inside.contains(&it.rsc));
+    let last = failed
+        .max_by_key(|it| failure_time_s(facts, it))
+        .filter(|it| {
+            let op = &facts.history.at(it.entry.0).recorded.ops[it.entry.1];
+            op.element
+                .get("exit-reason")
+                .is_none_or(|reason| reason.is_empty() || !said.contains(reason))
+        });
+    let last = last.filter(|_| !said.contains(" failed")).map(|it| {
+        let at = failure_time_s(facts, it).map(|it| format!(" at {}", DateTime::from_epoch(it)));
+        let id = &facts.rscs[it.rsc].xml_id;
+        format!(
+            "{id} last failed{}: {}.",
+            at.unwrap_or_default(),
+            describe_failure(facts, it)
+        )
+    });
+    let problem = open_problem(context, rsc)
+        .map(|it| format!("Its problem is open ({}).", it.describe_course()));
+    last.into_iter().chain(problem).collect()
+}
+
+/// Returns the agent output for the current failures of a resource and its members, and for those
+/// of its open problem. The result is empty if the user is not authorized or the command works on a
+/// CIB file.
 pub fn fetch_failure_output(
     access: &mut dyn Access,
     context: &ExplainContext,
@@ -21,32 +69,25 @@ pub fn fetch_failure_output(
 ) -> Vec<FailureOutput> {
     let facts = &context.outcome.facts;
     let inside = facts.descend(top);
-    let mut failed = Vec::new();
-    for op in facts
+    let failed = facts
         .failed_ops
         .iter()
-        .filter(|op| inside.contains(&op.rsc))
-    {
-        let node = facts.nodes[op.node].name.to_string();
-        failed.push((op.key.to_string(), node));
-    }
-    if failed.is_empty() || !access.live() {
+        .filter(|op| inside.contains(&op.rsc));
+    let failed = Vec::from_iter(failed.map(|op| (&*op.key, facts.nodes[op.node].name.as_str())));
+    // Another attempt clears the failures.
+    let is_open = open_problem(context, top).is_some_and(|it| it.failures > 0);
+    if failed.is_empty() && !is_open || !access.live() {
         return Vec::new();
     }
-    let mut names: Vec<String> = failed
+    let ids = inside
         .iter()
-        .filter_map(|(key, _)| key.parse::<crate::terms::OpKey>().ok())
-        .map(|key| key.rsc.to_string())
-        .collect();
-    names.sort();
-    names.dedup();
-    let mut outputs = send_request(access, names).unwrap_or_default();
-    outputs.retain(|it| {
-        failed
-            .iter()
-            .any(|(key, node)| *key == it.op && *node == it.node)
-    });
-    outputs
+        .map(|it| &facts.rscs[*it])
+        .flat_map(|it| [&it.id, &it.xml_id]);
+    let names = std::collections::BTreeSet::from_iter(ids.map(ToString::to_string));
+    let mut outputs = send_request(access, Vec::from_iter(names)).unwrap_or_default();
+    outputs.retain(|it| is_open || failed.contains(&(&it.op, &it.node)));
+    outputs.sort_by_key(|it| it.at_s);
+    outputs.split_off(outputs.len().saturating_sub(MAX_RUNS))
 }
 
 /// Formats the output as text.

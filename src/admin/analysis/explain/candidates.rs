@@ -373,7 +373,13 @@ fn promotion_actions(
             .filter_map(|it| score_of(it.0))
             .min()
             .zip(score_of(instance));
-        if facts.rscs[instance].active.contains(&node) {
+        // The agent marks a copy that is out of date, and promoting that loses data.
+        let own = format!("master-{}", facts.rscs[instance].xml_id);
+        let own = facts.nodes[node]
+            .attributes
+            .get(&own)
+            .and_then(|it| facts.score(it));
+        if facts.rscs[instance].active.contains(&node) && own.is_none_or(|it| it.value() >= 0) {
             overrides.push(SuggestedAction::Promote {
                 rsc: target.to_owned(),
                 node: facts.nodes[node].name.to_string(),

@@ -518,6 +518,9 @@ fn describe_threshold_reached(
         format!("{count} times")
     };
     let last = last_failure_suffix(last_failure_s);
+    if count < threshold {
+        return format!("restarts of {id} there did not help{last}");
+    }
     format!("migration-threshold {threshold} is reached: {id} failed {times}{last}")
 }
 

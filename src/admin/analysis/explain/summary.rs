@@ -139,6 +139,9 @@ pub(super) fn build_summary(
     {
         text.push_str(&format!(" {awaited}"));
     }
+    more.extend(super::agent_output::describe_recent_failures(
+        context, top, &text,
+    ));
     let awaited = pending_ops::awaited_operations(&context.cib, outcome);
     if let Some(pending) = awaited.get(outcome.facts.rscs[rsc].xml_id.as_str())
         && planned.action != PlannedActionKind::Nothing

@@ -2,6 +2,7 @@
 
 use super::{ExplainContext, cause_text, node_scores};
 use crate::{
+    analysis::problem_record::recorded_problems,
     policy::{DateVerdict, RscIdx, causes::Cause, evaluate_date},
     terms::{DateTime, Score, span},
     xml::Element,
@@ -29,7 +30,24 @@ pub(super) fn describe_timed_changes(context: &ExplainContext, chain: &[RscIdx])
 /// Describes when bans caused by failures expire.
 fn describe_failure_expiry(context: &ExplainContext, rsc: RscIdx) -> Vec<String> {
     let facts = &context.outcome.facts;
-    let mut sentences = Vec::new();
+    let (top, mut sentences) = (&facts.rscs[facts.top_of(rsc)].id, Vec::new());
+    if context
+        .outcome
+        .graph
+        .excluded
+        .iter()
+        .any(|it| it.id == *top)
+    {
+        let subject = format!("resource {top}");
+        let mut record = recorded_problems(&context.cib).into_iter();
+        let due = record
+            .find(|it| it.is_open() && it.subject == subject)
+            .and_then(|it| it.retry_at_ms);
+        let when = due.map_or("within five minutes".into(), |ms| {
+            format!("at {}", DateTime::from_epoch(ms / 1000))
+        });
+        return vec![format!("The cluster tries {top} again by itself {when}.")];
+    }
     for node in &facts.node_order {
         let found = node_scores::bans(&context.outcome, rsc, *node);
         let owner = found.iter().find_map(|ban| match ban.cause {

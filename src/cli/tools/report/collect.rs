@@ -47,6 +47,7 @@ const TOOLS: &[(&str, &[&str])] = &[
     ),
     ("quorum.txt", &["corosync-quorumtool", "-s"]),
     ("links.txt", &["corosync-cfgtool", "-n"]),
+    ("status.txt", &["crm", "status"]),
     ("cluster.txt", &["crm", "cluster", "status"]),
     ("changes.txt", &["crm", "cluster", "log"]),
     ("features.txt", &["pacemakerd", "--features"]),
