@@ -14,6 +14,7 @@ mod crmsh_forms;
 mod lazy;
 mod migration;
 mod operate;
+mod service;
 
 pub use cluster::ClusterCommand;
 pub use configure::{ConfigureCommand, DefinitionArgs};
@@ -26,6 +27,7 @@ pub use migration::{ImportArgs, WatchArgs};
 pub use operate::{
     ApplyArgs, CibCommand, CommitArgs, ConfirmFencingArgs, DoctorArgs, DrillArgs, UndoArgs,
 };
+pub use service::{ServiceArgs, ServiceCommand};
 
 /// The crm shell.
 #[derive(Debug, Parser)]
@@ -104,6 +106,16 @@ pub struct ShellLine {
 pub enum ShellLevel {
     /// Show the status of nodes and resources, and any problems
     Status(StatusArgs),
+    /// Services: make units and addresses highly available
+    #[command(
+        disable_help_subcommand = true,
+        after_help = "Examples:\n  crm service add shop --unit shop.service --ip 192.0.2.100/24\n  crm service list"
+    )]
+    Service {
+        /// The subcommand; omit it to enter this level
+        #[command(subcommand)]
+        command: Option<LazySubcommand<ServiceCommand>>,
+    },
     /// Show and change the configuration
     #[command(
         subcommand_required = false,

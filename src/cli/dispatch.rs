@@ -73,6 +73,9 @@ fn dispatch_level(shell: &mut Shell, level: ShellLevel) -> Result<(), Failure> {
         ShellLevel::Site {
             command: Some(LazySubcommand(command)),
         } => cmd::site::run(shell, &command),
+        ShellLevel::Service {
+            command: Some(LazySubcommand(command)),
+        } => cmd::service::run(shell, command),
         ShellLevel::Verify => cmd::configure::run(shell, ConfigureCommand::Verify),
         ShellLevel::Report(passed) => report(shell, &passed.words),
         ShellLevel::Assist(words) => {
@@ -100,6 +103,7 @@ fn dispatch_level(shell: &mut Shell, level: ShellLevel) -> Result<(), Failure> {
         | ShellLevel::Ra { command: None }
         | ShellLevel::Maintenance { command: None }
         | ShellLevel::Site { command: None }
+        | ShellLevel::Service { command: None }
         | ShellLevel::Cluster { command: None } => Err(Failure::usage("a subcommand is missing")
             .with_hint("see --help, or run crm without a command for an interactive shell")),
     }

@@ -37,6 +37,7 @@ const LEVELS: &[&str] = &[
     "ra",
     "maintenance",
     "site",
+    "service",
 ];
 /// Resolves a level by its name or an unambiguous prefix.
 fn level_named(word: &str) -> Option<&'static str> {
@@ -65,6 +66,7 @@ pub(crate) fn is_bare(level: &ShellLevel) -> bool {
             | ShellLevel::Ra { command: None }
             | ShellLevel::Maintenance { command: None }
             | ShellLevel::Site { command: None }
+            | ShellLevel::Service { command: None }
     )
 }
 
@@ -79,6 +81,7 @@ pub(crate) fn name_of(level: &ShellLevel) -> Option<&'static str> {
         ShellLevel::Ra { .. } => Some("ra"),
         ShellLevel::Maintenance { .. } => Some("maintenance"),
         ShellLevel::Site { .. } => Some("site"),
+        ShellLevel::Service { .. } => Some("service"),
         _ => None,
     }
 }

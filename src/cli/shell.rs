@@ -6,7 +6,7 @@ use std::io::Write;
 
 use crate::{
     access::{self, Access, unexpected_response},
-    analysis::requested_state::{RequestedState, require_state},
+    analysis::requested_state::{RequestedState, await_confirmation, require_state},
     cib::Cib,
     failure::Failure,
     ops::configuration::ConfigSession,
@@ -156,11 +156,14 @@ impl Shell {
         ids: &[String],
         state: RequestedState<'_>,
     ) -> Result<(), Failure> {
-        if !self.wait || require_state(&mut *self.access, ids, state).is_ok() {
+        if !self.wait {
             return Ok(());
         }
         // A command that changed nothing has not waited yet.
-        self.settle(true)?;
+        if require_state(&mut *self.access, ids, state).is_err() {
+            self.settle(true)?;
+        }
+        await_confirmation(&mut *self.access, ids)?;
         require_state(&mut *self.access, ids, state)
     }
 

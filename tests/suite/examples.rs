@@ -152,7 +152,9 @@ impl Cluster {
         let load = format!("crm configure load update {}", example.path.display());
         let first = self.run(&load);
         if first.status.success() {
-            assert_eq!(said(&first), "", "{}", self.example);
+            let said = said(&first);
+            let is_absent = |it: &str| it.ends_with(" not found on this host");
+            assert!(said.lines().all(is_absent), "{}: {said}", self.example);
             return;
         }
         let forced = self.run(&load.replace(" update ", " --force update "));

@@ -167,7 +167,9 @@ pub fn perform_without_preview(
         }
         ChangeRequest::Resource { id, operation } => operation.apply(access, id, &mut notes)?,
         ChangeRequest::Node { name, operation } => operation.apply(access, name)?,
+        ChangeRequest::RemoveService { name } => notes = super::remove_service(access, name)?,
         ChangeRequest::Text { .. }
+        | ChangeRequest::AddService { .. }
         | ChangeRequest::Edit(_)
         | ChangeRequest::Delete { .. }
         | ChangeRequest::Rollback { .. } => {

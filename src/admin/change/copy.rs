@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// A private in-memory CIB.
-pub(super) struct InMemoryCib(pub(super) Cib);
+pub struct InMemoryCib(pub Cib);
 
 impl Access for InMemoryCib {
     fn cib(&mut self) -> Result<Cib, Failure> {

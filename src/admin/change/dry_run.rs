@@ -29,6 +29,7 @@ use super::{
     fencing::{manual_confirmation_warning, why_confirmation_unneeded, why_unfenceable},
     form::delete_object,
     request::{ChangeRequest, NodeOperation, ResourceOperation},
+    service::{require_ready_nodes, without_service},
 };
 
 /// Name used in messages for a text that does not come from a file.
@@ -58,6 +59,19 @@ impl ChangeRequest {
     /// Fails if the change is invalid.
     pub fn apply_to_copy(&self, access: &mut dyn Access, old: Cib) -> Result<Cib, Failure> {
         Ok(Cib::new(self.evaluate(access, old)?.final_cib().clone()))
+    }
+
+    /// Like [`Self::apply_to_copy`], but also returns the notes for the user.
+    ///
+    /// # Errors
+    /// Fails if the change is invalid.
+    pub fn try_on_copy(
+        &self,
+        access: &mut dyn Access,
+        old: Cib,
+    ) -> Result<(Cib, Vec<String>), Failure> {
+        let evaluated = self.evaluate(access, old)?;
+        Ok((Cib::new(evaluated.final_cib().clone()), evaluated.notes))
     }
 
     /// Evaluates the change against this CIB.
@@ -103,6 +117,23 @@ impl ChangeRequest {
                 let mut session = ConfigSession::new(old.clone());
                 notes.extend(delete_object(&mut session.document, id)?);
                 vec![validate_session(&session, &mut notes)?]
+            }
+            Self::AddService { service, force } => {
+                let mut session = ConfigSession::new(old.clone());
+                notes.extend(service.add_to(&mut session)?);
+                let new = validate_session(&session, &mut notes)?;
+                if !force {
+                    notes.extend(require_ready_nodes(access, old.root(), &new)?);
+                }
+                vec![new]
+            }
+            Self::RemoveService { name } => {
+                let new;
+                (new, notes) = without_service(&old, name)?;
+                let mut stopped = InMemoryCib(old.clone());
+                SavedTargetRoles::record(old.root(), std::slice::from_ref(name))?
+                    .stop(&mut stopped)?;
+                vec![stopped.0.into_root(), new]
             }
             Self::Rollback { number } => {
                 let earlier = configuration_after(&fetch_entry(access, *number)?)?;

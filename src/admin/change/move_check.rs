@@ -15,12 +15,7 @@ use crate::{
 
 /// Returns why the resource will not run on the node once the cluster has converged, or `None` if
 /// it will. A promotable clone must also be promoted there. `cib` contains the move's constraint.
-pub(super) fn why_move_fails(
-    cib: &Element,
-    quorum: Option<bool>,
-    id: &str,
-    node: &str,
-) -> Option<String> {
+pub fn why_move_fails(cib: &Element, quorum: Option<bool>, id: &str, node: &str) -> Option<String> {
     let input = Input {
         quorum,
         ..clock::input_at(clock::wall_s())

@@ -55,6 +55,18 @@ pub enum ChangeRequest {
         /// The action.
         operation: NodeOperation,
     },
+    /// Add a service.
+    AddService {
+        /// Its parts.
+        service: super::NewService,
+        /// Whether to add it even if a node lacks something.
+        force: bool,
+    },
+    /// Stop a service and delete it.
+    RemoveService {
+        /// Its name.
+        name: String,
+    },
     /// Several changes in order. Changes of the configuration are written as one.
     Batch(Vec<ChangeRequest>),
 }
@@ -149,13 +161,16 @@ impl ChangeRequest {
     /// Whether a stop that the change causes could be unintended.
     pub fn may_stop_by_mistake(&self) -> bool {
         match self {
-            Self::Text { .. } | Self::Edit(_) => true,
+            Self::Text { .. } | Self::Edit(_) | Self::AddService { .. } => true,
             Self::Resource { operation, .. } => matches!(
                 operation,
                 ResourceOperation::Move { .. } | ResourceOperation::Ban { .. }
             ),
             Self::Batch(changes) => changes.iter().any(Self::may_stop_by_mistake),
-            Self::Delete { .. } | Self::Rollback { .. } | Self::Node { .. } => false,
+            Self::Delete { .. }
+            | Self::Rollback { .. }
+            | Self::Node { .. }
+            | Self::RemoveService { .. } => false,
         }
     }
 
@@ -175,6 +190,8 @@ impl ChangeRequest {
                 .map(Self::command_line)
                 .collect::<Vec<_>>()
                 .join("; "),
+            Self::AddService { service, .. } => service.command_line(),
+            Self::RemoveService { name } => format!("crm service remove {name}"),
             Self::Delete { id } => format!("crm configure delete {id}"),
             Self::Rollback { number } => format!("crm cib rollback {number}"),
             Self::Resource { id, operation } => {
@@ -188,9 +205,12 @@ impl ChangeRequest {
     /// configuration write. Actions cannot be rolled back automatically.
     pub(crate) fn is_daemon_action(&self) -> bool {
         match self {
-            Self::Text { .. } | Self::Edit(_) | Self::Delete { .. } | Self::Rollback { .. } => {
-                false
-            }
+            Self::Text { .. }
+            | Self::Edit(_)
+            | Self::Delete { .. }
+            | Self::Rollback { .. }
+            | Self::AddService { .. } => false,
+            Self::RemoveService { .. } => true,
             Self::Batch(all) => all.iter().any(Self::is_daemon_action),
             Self::Resource { operation, .. } => matches!(
                 operation,

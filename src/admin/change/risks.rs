@@ -9,10 +9,11 @@ use crate::{
         explain::DryRunCib,
         forecast::ChangeWarning,
         readiness::{newly_tied, summarize_faults},
+        service::{Impairment, services},
     },
-    cib::{self, Command},
+    cib::{self, Cib, Command},
     failure::Failure,
-    ops::readiness,
+    ops::{facts::facts_of, readiness},
     xml::{Element, write},
 };
 
@@ -69,6 +70,7 @@ pub fn relocation_risks(
     }
     let mut copy = DryRunCib(old.clone());
     change(&mut copy)?;
+    let replicas = lost_replicas(&old, &copy.0);
     let rails = forecast_steps(old.root(), &[copy.0.into_root()], None)?.rails;
     let class = |id: &str| old.section("resources")?.find_id(id)?.get("class");
     let risks = rails.iter().filter(|it| match it {
@@ -80,7 +82,26 @@ pub fn relocation_risks(
                 | ChangeWarning::Cycle(_)
         ),
     });
-    Ok(risks.map(ToString::to_string).collect())
+    Ok(risks.map(ToString::to_string).chain(replicas).collect())
+}
+
+/// Names the databases that would be left with only replicas that are of no use. With synchronous
+/// replication, their writes would hang.
+fn lost_replicas(old: &Cib, new: &Cib) -> Vec<String> {
+    let after = facts_of(new);
+    let stays = |name: &str| {
+        after
+            .node_by_name(name)
+            .is_some_and(|it| after.nodes[it].available())
+    };
+    let all = services(old, &facts_of(old), None).into_values();
+    let lost = all.filter_map(|it| {
+        let (stale, _) = it.impaired_on.iter().find(|it| it.1 == Impairment::Unpromotable && stays(&it.0))?;
+        let is_usable = |node: &&String| stays(node) && it.impaired_on.iter().all(|it| it.0 != **node);
+        let is_last = it.instances().0 > 1 && it.active_on.iter().filter(is_usable).count() < 2;
+        is_last.then(|| format!("{} would have no working replica: the one on {stale} has a negative promotion score", it.id))
+    });
+    lost.collect()
 }
 
 /// Has each node check the resources and fence devices that are new or different for it.

@@ -12,5 +12,6 @@ pub mod drill;
 pub mod events;
 pub mod explain;
 pub mod load_balancer;
+pub mod services;
 pub mod status;
 pub mod transitions;

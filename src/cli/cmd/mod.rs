@@ -31,6 +31,7 @@ mod plan;
 pub(crate) mod ra;
 pub mod resource;
 pub(crate) mod secret;
+pub(crate) mod service;
 mod shadow;
 pub mod simulate;
 pub(crate) mod site;

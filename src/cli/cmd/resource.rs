@@ -1,8 +1,12 @@
 //! `crm resource`: starts, stops, moves and inspects resources.
 
 use crate::{
-    analysis::{requested_state::RequestedState, validate::settings},
+    analysis::{
+        requested_state::{RequestedState, await_confirmation, require_state},
+        validate::settings,
+    },
     args::ResourceCommand,
+    change::{InMemoryCib, why_move_fails},
     cib::{Cib, config::constraint},
     clock,
     cmd::simulate::SimulationOutput,
@@ -37,7 +41,8 @@ pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
             restart(&mut *shell.access, &ids)?;
             // Resources that depend on these may still be starting.
             shell.settle(true)?;
-            shell.require_state(&ids, RequestedState::NotFailed)
+            await_confirmation(&mut *shell.access, &ids)?;
+            require_state(&mut *shell.access, &ids, RequestedState::NotFailed)
         }
         ResourceCommand::Promote { id } => set_target_role(shell, &id, "Promoted"),
         ResourceCommand::Demote { id } => set_target_role(shell, &id, "Unpromoted"),
@@ -305,6 +310,14 @@ fn relocate(
     super::commit::check_relocation(shell, super::commit::Relocation::Move, safe, |copy| {
         moves::relocate(copy, id, &request, force).map(drop)
     })?;
+    if let Some(node) = request.node.as_deref().filter(|_| prefer && safe) {
+        let mut copy = InMemoryCib(cib.clone());
+        moves::relocate(&mut copy, id, &request, force)?;
+        if let Some(why) = why_move_fails(copy.0.root(), None, id, node) {
+            let text = format!("nothing was changed, because the move would have no effect: {why}");
+            return Err(Failure::new(CrmExit::UNSAFE, text));
+        }
+    }
     let outcome = moves::relocate(&mut *shell.access, id, &request, shell.force)?;
     // Warn about a delayed move only on a live cluster. In a CIB file every node appears offline,
     // so the warning would be misleading.
