@@ -33,6 +33,8 @@ pub(super) struct EventLogEntry {
 pub(super) enum EventLogKind {
     /// A node was declared lost. The event starts when the node was last heard from.
     NodeLost(String),
+    /// A node shut down.
+    NodeLeft(String),
     /// A node came online.
     NodeOnline(String),
     /// This node had no quorum. While that lasts, the entry ends at the current time.
@@ -66,6 +68,14 @@ struct CibBaseline {
     configuration: (i64, i64),
 }
 
+fn has_shut_down(cib: &Cib, node: &str) -> bool {
+    let mut states = cib.status().into_iter().flat_map(|it| it.children());
+    let state = states.find(|it| it.get("uname") == Some(node));
+    state.is_some_and(|it| {
+        it.get("expected") == Some("down") && systole_admin::show::current_proof(it).is_none()
+    })
+}
+
 impl EventLog {
     /// Records the differences from the previous CIB, as of time `at`. The first CIB only sets the
     /// baseline.
@@ -89,6 +99,10 @@ impl EventLog {
         };
         let mut triggers_decision = before.configuration != (version.admin_epoch, version.epoch);
         for node in lost_nodes.difference(&before.lost_nodes) {
+            if has_shut_down(cib, node) {
+                self.record(at, at, EventLogKind::NodeLeft(node.clone()));
+                continue;
+            }
             let since = last_heard.get(node).map_or(at, |heard| at.min(*heard));
             self.record(since, at, EventLogKind::NodeLost(node.clone()));
             triggers_decision = true;

@@ -12,6 +12,7 @@ use crate::counts::{MetricFamily, MetricKind};
 use crate::rpc::{ClusterStatus, PathState};
 use systole_admin::analysis::degraded::degraded_nodes;
 use systole_admin::analysis::pair::{self, PairProblem};
+use systole_admin::analysis::problem_record::recorded_problems;
 use systole_admin::analysis::readiness::current_faults;
 use systole_admin::analysis::service::services;
 use systole_admin::ops::facts::facts_of;
@@ -35,7 +36,15 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
         "systole_service_state",
         "Current state of the service that a resource provides, as a label; always 1.",
     );
+    let mut instances = MetricFamily::gauge(
+        "systole_service_instances",
+        "Instances of a service that are usable, and that the nodes which are up could run.",
+    );
     for (id, service) in services(cib, &facts, Some(status)) {
+        let (usable, wanted) = service.instances();
+        for (kind, count) in [("usable", usable), ("wanted", wanted)] {
+            instances.add(&[("kind", kind), ("resource", &id)], count as f64);
+        }
         states.add(&[("resource", &id), ("state", service.state.as_str())], 1.0);
     }
     let mut protection = MetricFamily::gauge(
@@ -95,12 +104,36 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
         );
     }
     let mut families = vec![
-        states, protection, degraded, readiness, pair, devices, moves,
+        states,
+        instances,
+        problem_metrics(cib),
+        protection,
+        degraded,
+        readiness,
+        pair,
+        devices,
+        moves,
     ];
     families.extend(load_balancer_metrics::build_families(
         &show::service_states::LoadBalancerStates::all(&facts),
     ));
     families
+}
+
+fn problem_metrics(cib: &Cib) -> MetricFamily {
+    let mut open = MetricFamily::gauge(
+        "systole_problem_failures",
+        "Failed operations of each open problem; the series ends with the problem.",
+    );
+    for it in recorded_problems(cib).iter().filter(|it| it.is_open()) {
+        let labels = [
+            ("kind", it.kind.as_str()),
+            ("severity", it.kind.severity()),
+            ("subject", &it.subject),
+        ];
+        open.add(&labels, it.failures.into());
+    }
+    open
 }
 
 /// Returns the metrics from the daemon's status of itself and its peers.

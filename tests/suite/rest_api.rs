@@ -180,9 +180,17 @@ fn fits(all: &Value, path: &str, method: &str, answer: &Value) {
 
 /// Every JSON `GET` endpoint: the request path, its OpenAPI path, the equivalent `crm` command, a
 /// JSON pointer into that command's output, and the matching field of the response.
-const SAME: [(&str, &str, &str, &str, &str); 20] = [
+const SAME: [(&str, &str, &str, &str, &str); 22] = [
     ("/status", "/status", "crm status --json", "", ""),
     ("/cluster", "/cluster", "crm cluster status --json", "", ""),
+    ("/services", "/services", "crm service list --json", "", ""),
+    (
+        "/problems",
+        "/problems",
+        "crm service problems --json",
+        "",
+        "",
+    ),
     ("/nodes", "/nodes", "crm status --json", "/nodes", "nodes"),
     (
         "/nodes/n1",

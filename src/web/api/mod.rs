@@ -19,6 +19,7 @@ mod problem;
 mod query_flags;
 mod request;
 mod routes;
+mod services;
 mod status;
 mod status_cache;
 

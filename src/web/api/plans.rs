@@ -70,7 +70,7 @@ pub(super) struct CommitParameters {
     /// Apply the change even if it stops a running service that it does not ask to stop, or deletes
     /// one that a text omits.
     #[serde(default)]
-    force: bool,
+    pub(super) force: bool,
     /// `version` and `digest` of the plan that was reviewed. If the plan has changed since, nothing
     /// is applied.
     shown: Option<Mark>,
@@ -217,7 +217,7 @@ impl DesiredConfiguration {
 /// Splits the request body into the change and its commit options. Unknown fields are rejected. The
 /// client may have sent such a field to limit the change, so ignoring the field could change more
 /// than intended.
-fn parse_change_body<T: DeserializeOwned>(
+pub(super) fn parse_change_body<T: DeserializeOwned>(
     request: &ApiRequest,
 ) -> Result<(T, CommitParameters), Problem> {
     let mut change: Map<String, Value> = request.json_body()?;
@@ -247,7 +247,7 @@ fn compute_plan(
 }
 
 /// Commits the change, or returns its plan for a dry run.
-fn commit_or_plan(
+pub(super) fn commit_or_plan(
     request: &mut ApiRequest,
     change: &ChangeRequest,
     options: CommitParameters,

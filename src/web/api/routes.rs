@@ -3,7 +3,7 @@
 
 use super::problem::Problem;
 use super::request::{ApiRequest, ApiResponse};
-use super::{checks, completions, configuration, history, plans, status};
+use super::{checks, completions, configuration, history, plans, services, status};
 
 /// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -171,6 +171,40 @@ pub(super) const ROUTES: &[Route] = &[
         "crm explain RESOURCE --json",
         "Explain a resource's placement; with ?node=NODE, why it does or does not run there",
     )),
+    get(
+        "/services",
+        "ServiceList",
+        services::list,
+        "crm service list --json",
+        "The health of each service",
+    ),
+    post(
+        "/services",
+        ("NewService", "ChangeResult"),
+        services::add,
+        "crm service add NAME --unit UNIT --ip ADDRESS",
+        (
+            "Check the nodes, and add a service",
+            r#"{"name": "shop", "ips": ["192.0.2.100/24"], "dry_run": true}"#,
+        ),
+    ),
+    Route {
+        method: Method::Delete,
+        ..post(
+            "/services/{name}",
+            ("CommitParameters", "ChangeResult"),
+            services::remove,
+            "crm service remove NAME",
+            ("Stop a service and delete it", "{}"),
+        )
+    },
+    get(
+        "/problems",
+        "ProblemList",
+        services::problems,
+        "crm service problems --json",
+        "The open and the recent problems",
+    ),
     mark_as_forecast(get(
         "/history",
         "History",

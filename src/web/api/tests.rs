@@ -58,6 +58,9 @@ fn schemas() -> Map<String, Value> {
     add::<checks::Drills>(&mut all);
     add::<checks::Findings>(&mut all);
     add::<checks::Moves>(&mut all);
+    add::<systole_admin::change::NewService>(&mut all);
+    add::<systole_admin::reports::services::ServiceList>(&mut all);
+    add::<systole_admin::reports::services::ProblemList>(&mut all);
     flatten_resource(&mut all);
     all
 }

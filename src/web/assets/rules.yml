@@ -9,6 +9,18 @@ groups:
         annotations:
           summary: '{{ $labels.resource }} should be running but is down'
           runbook: 'crm explain {{ $labels.resource }} shows the cause and a remedy'
+      - alert: SystoleServiceKeepsFailing
+        expr: max by (job, subject) (systole_problem_failures) > 2
+        labels: {severity: page}
+        annotations:
+          summary: '{{ $labels.subject }} keeps failing'
+          runbook: 'crm service problems names the cause'
+      - alert: SystoleServiceDegraded
+        expr: max by (job, subject) (systole_problem_failures{kind="service-degraded"}) >= 0
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.subject }} has instances that are missing or of no use'
+          runbook: 'crm service problems names the cause'
       - alert: SystoleNoQuorum
         expr: max by (job) (systole_quorate) == 0
         for: 30s

@@ -23,6 +23,8 @@ impl Script {
 
     fn observe(&mut self, at: u64, state: ServiceState, wanted: bool, on: &[&str]) {
         let service = Service {
+            active_on: Vec::new(),
+            impaired_on: Vec::new(),
             id: "db".to_owned(),
             state,
             wanted,

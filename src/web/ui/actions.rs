@@ -67,6 +67,8 @@ pub(crate) enum UiActionKind {
     Start,
     Stop,
     Restart,
+    /// The stop and deletion of a group with its members.
+    RemoveService,
     Cleanup,
     Maintenance,
     EndMaintenance,
@@ -79,7 +81,7 @@ pub(crate) enum UiActionKind {
 }
 
 impl UiActionKind {
-    const ALL: [UiActionKind; 15] = [
+    const ALL: [UiActionKind; 16] = [
         UiActionKind::Move,
         UiActionKind::Switchover,
         UiActionKind::Ban,
@@ -87,6 +89,7 @@ impl UiActionKind {
         UiActionKind::Start,
         UiActionKind::Stop,
         UiActionKind::Restart,
+        UiActionKind::RemoveService,
         UiActionKind::Cleanup,
         UiActionKind::Maintenance,
         UiActionKind::EndMaintenance,
@@ -107,6 +110,7 @@ impl UiActionKind {
             Self::Start => "start",
             Self::Stop => "stop",
             Self::Restart => "restart",
+            Self::RemoveService => "remove",
             Self::Cleanup => "cleanup",
             Self::Maintenance => "maintenance",
             Self::EndMaintenance => "care",
@@ -165,6 +169,9 @@ impl UiAction {
             },
         };
         let change = match &self.target {
+            ActionTarget::Resource(name) if self.kind == UiActionKind::RemoveService => {
+                ChangeRequest::RemoveService { name: name.clone() }
+            }
             ActionTarget::Resource(id) => ChangeRequest::Resource {
                 id: id.clone(),
                 operation: match self.kind {
@@ -388,6 +395,9 @@ pub(super) fn handle_request(
     };
     let rejection = match check_confirmation() {
         Ok(mark) => match commit_change(context, change.clone(), commit_options(form, mark)) {
+            Ok(_) if action.kind == UiActionKind::RemoveService => {
+                return Ok(PageResponse::Redirect("/resources".into()));
+            }
             Ok(_) => return Ok(PageResponse::Redirect(action.target_path())),
             Err(CommitRejection::Otherwise(plan)) => {
                 let rejection = FormRejection::new(CrmExit::OLD, locale.plan_changed());

@@ -7,10 +7,13 @@ use crate::event_log::{EventLogEntry, EventLogKind};
 use crate::fencer::Record;
 use crate::i18n::Locale;
 use systole_admin::analysis::events::{ClusterEventRecord, config_change_event, fencing_event};
+use systole_admin::analysis::problem_record::RecordedProblem;
 use systole_admin::ops::config_history::HistoryEntry;
 
 /// Quiet period after which the next event starts a new incident.
 const INCIDENT_GAP_MS: i64 = 10_000;
+/// For this long after a node's problem has begun, its services' events belong to that problem.
+const RECOVERY_MS: i64 = 120_000;
 
 /// The kind of an event. Simultaneous events are listed in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +43,8 @@ pub(super) struct TimelineEvent {
     pub(super) failed: bool,
     /// Whether the event is a period without quorum.
     is_quorum_loss: bool,
+    /// If the event is a recorded problem: the subject of that.
+    problem: Option<String>,
 }
 
 impl TimelineEvent {
@@ -55,6 +60,7 @@ impl TimelineEvent {
             change: None,
             failed: false,
             is_quorum_loss: false,
+            problem: None,
         }
     }
 
@@ -73,6 +79,76 @@ impl TimelineEvent {
                 objects,
             )
         }
+    }
+
+    /// Creates the events for a recorded problem: its cause, and its outage or its end.
+    pub(super) fn from_problem(
+        locale: Locale,
+        problem: &RecordedProblem,
+        now_ms: i64,
+    ) -> Vec<Self> {
+        let event = |at_ms, kind, text| Self {
+            is_approximate: true,
+            ..Self::new(at_ms, kind, text, problem.about.clone())
+        };
+        let mut events = vec![Self {
+            until_ms: problem.until_ms.unwrap_or(now_ms),
+            failed: true,
+            problem: Some(problem.subject.clone()),
+            ..event(
+                problem.from_ms,
+                TimelineEventKind::Trigger,
+                SourcedText::Crm(problem.cause.clone()),
+            )
+        }];
+        let down_ms = problem.outage_ms(now_ms);
+        if let Some(service) = problem.about.first().filter(|_| down_ms > 0) {
+            let text = match problem.down_since_ms {
+                Some(_) => locale.service_still_down(service),
+                None => locale.service_was_down(service),
+            };
+            events.push(Self {
+                until_ms: problem.from_ms.saturating_add_unsigned(down_ms),
+                ..event(
+                    problem.from_ms,
+                    TimelineEventKind::Outage,
+                    SourcedText::Localized(text),
+                )
+            });
+        }
+        let end = SourcedText::Crm(problem.latest.clone());
+        events
+            .extend((problem.until_ms).map(|at_ms| event(at_ms, TimelineEventKind::Decision, end)));
+        events
+    }
+
+    /// Whether this event is a problem to which another event belongs.
+    fn explains(&self, other: &Self) -> bool {
+        let Some(subject) = &self.problem else {
+            return false;
+        };
+        // A node is lost some time after it was last heard.
+        let is_meanwhile = other.until_ms >= self.from_ms - INCIDENT_GAP_MS / 5
+            && other.from_ms <= self.until_ms + INCIDENT_GAP_MS / 5;
+        let age_ms = other.from_ms - self.from_ms;
+        let related = match subject.starts_with("node ") && age_ms > RECOVERY_MS {
+            true => &self.about[..self.about.len().min(1)],
+            false => &self.about,
+        };
+        is_meanwhile
+            && match other.kind {
+                TimelineEventKind::Change => false,
+                _ if other.is_quorum_loss => subject.starts_with("quorum "),
+                _ if other
+                    .problem
+                    .as_ref()
+                    .is_some_and(|it| !it.starts_with("resource ")) =>
+                {
+                    false
+                }
+                TimelineEventKind::Decision if other.about.is_empty() => age_ms < INCIDENT_GAP_MS,
+                _ => other.about.iter().any(|it| related.contains(it)),
+            }
     }
 
     /// Creates the event for a successful or failed fencing attempt.
@@ -112,6 +188,11 @@ impl TimelineEvent {
             EventLogKind::NodeLost(node) => (
                 TimelineEventKind::Trigger,
                 SourcedText::Localized(locale.node_declared_lost(node)),
+                vec![node.clone()],
+            ),
+            EventLogKind::NodeLeft(node) => (
+                TimelineEventKind::Trigger,
+                SourcedText::Localized(locale.node_shut_down(node)),
                 vec![node.clone()],
             ),
             EventLogKind::NodeOnline(node) => (
@@ -160,6 +241,24 @@ pub(super) struct Incident {
 }
 
 impl Incident {
+    /// Sorts the events, and drops a recorded outage that this process has measured itself.
+    fn tidy(&mut self) {
+        let is_outage = |it: &TimelineEvent| it.kind == TimelineEventKind::Outage;
+        let measured = self
+            .events
+            .iter()
+            .filter(|it| is_outage(it) && !it.is_approximate);
+        let measured = Vec::from_iter(measured.map(|it| (it.about.clone(), it.until_ms)));
+        self.events.retain(|it| {
+            let is_covered = |(about, until_ms): &(Vec<String>, i64)| {
+                about.iter().all(|id| it.about.contains(id))
+                    && *until_ms + INCIDENT_GAP_MS / 5 >= it.until_ms
+            };
+            !(is_outage(it) && it.is_approximate && measured.iter().any(is_covered))
+        });
+        self.events.sort_by_key(|it| (it.from_ms, it.kind));
+    }
+
     /// Returns the start time of the first event.
     pub(super) fn start_ms(&self) -> i64 {
         let all = self.events.iter();
@@ -175,7 +274,7 @@ impl Incident {
     /// Returns a short title: the incident's cause, or else its worst event.
     pub(super) fn title(&self, locale: Locale) -> SourcedText {
         let first = |kind: TimelineEventKind| self.events.iter().find(|it| it.kind == kind);
-        let lost = self.events.iter();
+        let lost = self.events.iter().filter(|it| it.problem.is_none());
         let lost = lost.filter(|it| it.kind == TimelineEventKind::Trigger && it.failed);
         let lost: Vec<String> = lost.filter_map(|it| it.about.first().cloned()).collect();
         if let Some(loss) = self.events.iter().find(|it| it.is_quorum_loss) {
@@ -190,7 +289,8 @@ impl Incident {
             );
         }
         let failed = self.events.iter().find(|it| it.failed);
-        let headline = failed
+        let headline = (self.events.iter().find(|it| it.problem.is_some()))
+            .or(failed)
             .or(first(TimelineEventKind::Trigger))
             .or(first(TimelineEventKind::Action));
         let headline = headline.or(self.events.first());
@@ -212,11 +312,34 @@ impl Incident {
     }
 }
 
-/// Groups events into incidents, oldest first. A configuration change starts a new incident, since
+/// Groups events into incidents, oldest first. Each recorded problem is one, with the events that
+/// concern its objects while it lasts.
+pub(super) fn group_incidents(mut events: Vec<TimelineEvent>) -> Vec<Incident> {
+    events.sort_by_key(|it| (it.problem.is_none(), it.from_ms, it.kind));
+    let (mut all, mut unexplained) = (Vec::<Incident>::new(), Vec::new());
+    for event in events {
+        let explains = |it: &&mut Incident| {
+            let mut problems = it.events.iter().take_while(|it| it.problem.is_some());
+            problems.any(|it| it.explains(&event))
+        };
+        match all.iter_mut().rfind(explains) {
+            Some(incident) => incident.events.push(event),
+            None if event.problem.is_some() => all.push(Incident {
+                events: vec![event],
+            }),
+            None => unexplained.push(event),
+        }
+    }
+    all.iter_mut().for_each(Incident::tidy);
+    all.extend(group_by_time(unexplained));
+    all.sort_by_key(Incident::start_ms);
+    all
+}
+
+/// Groups the events that belong to no problem. A configuration change starts a new incident, since
 /// it causes what follows. The loss of a node or of quorum also starts one, unless the current
 /// incident already contains such a loss.
-pub(super) fn group_incidents(mut events: Vec<TimelineEvent>) -> Vec<Incident> {
-    events.sort_by_key(|it| (it.from_ms, it.kind));
+fn group_by_time(events: Vec<TimelineEvent>) -> Vec<Incident> {
     let mut all: Vec<Incident> = Vec::new();
     for event in events {
         let is_loss = |it: &TimelineEvent| it.kind == TimelineEventKind::Trigger && it.failed;
@@ -262,6 +385,46 @@ mod tests {
                 vec![about.into()],
             )
         }
+    }
+
+    #[test]
+    fn recorded_problems_group_events_by_cause() {
+        use systole_admin::analysis::problem_record::ProblemKind;
+        let problem = |subject: &str, about: &[&str], from_ms, is_down: bool| {
+            let problem = RecordedProblem {
+                about: about.iter().map(ToString::to_string).collect(),
+                down_since_ms: is_down.then_some(from_ms),
+                ..RecordedProblem::new(ProblemKind::ServiceDown, subject, subject, "", from_ms)
+            };
+            TimelineEvent::from_problem(Locale::En, &problem, 300_000)
+        };
+        let observed = vec![
+            event(1_000, 0, TimelineEventKind::Change, "mail", false),
+            event(2_000, 0, TimelineEventKind::Action, "db", true),
+            event(50_100, 0, TimelineEventKind::Action, "web", false),
+            event(170_000, 0, TimelineEventKind::Trigger, "h3", true),
+        ];
+        let recorded = [
+            problem("resource db", &["db"], 2_500, false),
+            problem("node h2", &["h2", "web"], 50_000, false),
+            problem("resource web", &["web"], 50_000, true),
+        ];
+        let all = group_incidents([observed, recorded.concat()].concat());
+        let found = Vec::from_iter(
+            all.iter()
+                .map(|it| (it.title(Locale::En).text().to_owned(), it.events.len())),
+        );
+        let expected = [
+            ("mail Change", 1),
+            ("resource db", 2),
+            ("node h2", 4),
+            ("h3 was lost", 1),
+        ];
+        assert_eq!(
+            found,
+            expected.map(|(title, count)| (title.to_owned(), count))
+        );
+        assert_eq!(Vec::from_iter(all[2].outages()), [("web", 250_000)]);
     }
 
     #[test]

@@ -82,7 +82,11 @@ pub(super) fn choose_headline(
     me: &str,
     forecast: Option<&Vec<DrillResult>>,
 ) -> OverviewHeadline {
-    let is_service = |row: &&ResourceRow| !row.fences && row.mood != DashboardHealth::Meant;
+    let is_service = |row: &&ResourceRow| {
+        !row.fences
+            && (row.mood != DashboardHealth::Meant
+                || row.state == DashboardResourceState::RunsAlone)
+    };
     let services: Vec<&ResourceRow> = dashboard.resources.iter().filter(is_service).collect();
     let headline = |style: StatusStyle, sentence: String, reason: Vec<SourcedText>, down: usize| {
         OverviewHeadline {
@@ -126,10 +130,14 @@ pub(super) fn choose_headline(
             1 => locale.join_sentences(&subject, locale.the_other_runs()),
             _ => locale.join_sentences(&subject, locale.the_others_run()),
         };
-        let why = dashboard
-            .troubles
-            .iter()
-            .find(|it| it.what.starts_with("resource "));
+        let is_down = |id: &str| {
+            down.iter()
+                .any(|row| row.id == id || row.parts.contains(id))
+        };
+        let mut problems = dashboard.troubles.iter();
+        let why = problems.find(|it| {
+            it.class.is_some() && it.what.strip_prefix("resource ").is_some_and(is_down)
+        });
         let why = why.map(|it| match it.is_sentence {
             true => format!("{}.", it.why),
             false => {
@@ -285,13 +293,19 @@ fn render_services(locale: Locale, dashboard: &ClusterDashboard) -> Markup {
     rows.sort_by_key(|row| row.mood);
     let left = rows.len().saturating_sub(MAX_SERVICES);
     let of = |health: DashboardHealth| rows.iter().filter(|row| row.mood == health).count();
+    let is_unmanaged =
+        |row: &&&ResourceRow| row.mood == DashboardHealth::Meant && !row.on.is_empty();
+    let unmanaged = rows.iter().filter(is_unmanaged).count();
     let counts = [
         (
-            of(DashboardHealth::Ok) + of(DashboardHealth::Warn),
+            of(DashboardHealth::Ok) + of(DashboardHealth::Warn) + unmanaged,
             Locale::count_running as fn(Locale, usize) -> String,
         ),
         (of(DashboardHealth::Bad), Locale::count_down),
-        (of(DashboardHealth::Meant), Locale::count_stopped),
+        (
+            of(DashboardHealth::Meant) - unmanaged,
+            Locale::count_stopped,
+        ),
     ];
     let counts = counts.iter().filter(|(count, _)| *count > 0);
     let counts: Vec<String> = counts.map(|(count, label)| label(locale, *count)).collect();

@@ -14,7 +14,7 @@ use super::what_if::{render_downtime, render_outcome};
 use crate::clock;
 use crate::i18n::Locale;
 use systole_admin::access::Access as _;
-use systole_admin::analysis::dashboard::{DashboardHealth, ResourceRow};
+use systole_admin::analysis::dashboard::{DashboardHealth, DashboardResourceState, ResourceRow};
 use systole_admin::analysis::events::{ClusterEventRecord, load_events};
 use systole_admin::analysis::explain::resource::{ScoreTableRow, explain_resource, score_tables};
 use systole_admin::analysis::explain::{ExplainContext, agent_output::fetch_failure_output};
@@ -59,6 +59,11 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
     let moves: Vec<&MoveRecord> = moves.iter().filter(is_about).collect();
     let moved = moves.iter().any(|constraint| constraint.what.rsc == id);
     let mut kinds = applicable_actions(row, facts.rscs[found].flags.maintenance, moved);
+    kinds.extend(
+        facts.rscs[found]
+            .group()
+            .map(|_| UiActionKind::RemoveService),
+    );
     let is_promotable = facts.rscs[top].flags.promotable;
     let is_everywhere = row.is_some_and(|row| row.on.len() >= context.dashboard.nodes.len());
     if let Some(at) = kinds.iter().position(|it| *it == UiActionKind::Move) {
@@ -68,7 +73,12 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
             kinds.remove(at);
         }
     }
-    let (sentence, rest) = split_explanation(&explanation.head);
+    // Without quorum, what the CIB says about other nodes may no longer be true.
+    let unknown = locale.no_quorum_headline(context.node_name());
+    let (sentence, rest) = match row.map(|it| &it.state) {
+        Some(DashboardResourceState::Unknown) => (unknown, ""),
+        _ => split_explanation(&explanation.head),
+    };
     let reason = html! {
         @if !rest.is_empty() { p { (crm_message(&capitalize(rest))) } }
         @for line in &explanation.more { p { (crm_message(line)) } }

@@ -110,10 +110,16 @@ impl RestrictedView<'_> {
     fn render_overview(&self) -> PageContent {
         let locale = self.locale;
         let dashboard = &self.now.dashboard;
-        let rows = dashboard
-            .resources
-            .iter()
-            .filter(|row| self.is_visible(&row.id));
+        // A group that is hidden in part is represented by its visible members.
+        let rows = dashboard.resources.iter().flat_map(|row| {
+            let is_whole = row.members.iter().all(|it| self.is_visible(&it.id));
+            if is_whole {
+                std::slice::from_ref(row)
+            } else {
+                &row.members
+            }
+        });
+        let rows = rows.filter(|row| self.is_visible(&row.id));
         let rows: Vec<&ResourceRow> = rows.collect();
         let nodes = self.visible_nodes();
         let node_rows = dashboard
@@ -152,7 +158,7 @@ impl RestrictedView<'_> {
             ),
             [] if rows.iter().any(|row| !self.is_status_readable(&row.parts)) => (
                 DashboardHealth::Unsure,
-                locale.nothing_shown_is_down().to_owned(),
+                locale.states_are_hidden().to_owned(),
             ),
             [] => (
                 DashboardHealth::Ok,

@@ -20,6 +20,7 @@ use crate::rpc::AdminRequest;
 use crate::terms::DateTime;
 use systole_admin::analysis::dashboard::{ClusterDashboard, DashboardHealth};
 use systole_admin::analysis::events::{OperationEvents, collect_operations};
+use systole_admin::analysis::problem_record::recorded_problems;
 use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::fetch_entries;
 use systole_admin::show::FencingHistoryView;
@@ -133,7 +134,13 @@ pub(super) fn collect_events(context: &mut PageContext) -> Result<Vec<TimelineEv
             .iter()
             .filter_map(|it| TimelineEvent::from_fencing(locale, it)),
     );
+    let (problems, now_ms) = (recorded_problems(context.cib()), crate::clock::wall_ms());
     Ok(all
+        .chain(
+            problems
+                .iter()
+                .flat_map(|it| TimelineEvent::from_problem(locale, it, now_ms)),
+        )
         .chain(recorded.map(|it| TimelineEvent::from_operation(locale, it)))
         .collect())
 }

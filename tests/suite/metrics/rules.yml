@@ -373,3 +373,33 @@ tests:
       exp_annotations:
         summary: 'the pair of h1:9664 may not fail over'
         runbook: 'crm status on that host names the cause'
+- interval: 1m
+  input_series:
+  - series: 'systole_problem_failures{job="web",instance="h1:9664",kind="service-down",subject="resource db"}'
+    values: '1x5 3x5'
+  alert_rule_test:
+  - eval_time: 3m
+    alertname: SystoleServiceKeepsFailing
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: SystoleServiceKeepsFailing
+    exp_alerts:
+    - exp_labels: {job: 'web', subject: 'resource db', severity: 'page'}
+      exp_annotations:
+        summary: 'resource db keeps failing'
+        runbook: 'crm service problems names the cause'
+- interval: 1m
+  input_series:
+  - series: 'systole_problem_failures{job="web",instance="h1:9664",kind="service-degraded",subject="resource db"}'
+    values: '_x5 0x5'
+  alert_rule_test:
+  - eval_time: 3m
+    alertname: SystoleServiceDegraded
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: SystoleServiceDegraded
+    exp_alerts:
+    - exp_labels: {job: 'web', subject: 'resource db', severity: 'ticket'}
+      exp_annotations:
+        summary: 'resource db has instances that are missing or of no use'
+        runbook: 'crm service problems names the cause'

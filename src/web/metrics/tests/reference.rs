@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use systole_admin::analysis::forecast::WorstCase;
+use systole_admin::analysis::problem_record::{ProblemKind, RecordedProblem};
 use systole_protocol::raft::{Member, MemberRole};
 use systole_protocol::sbd::Health;
 
@@ -150,7 +151,13 @@ fn row(family: &MetricFamily) -> [String; 4] {
 #[tokio::test]
 async fn metrics_page_is_current() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let cib = Cib::new(parse(CIB.as_bytes(), &Limits::CIB).expect("well-formed XML"));
+    let problem = RecordedProblem::new(ProblemKind::ServiceDown, "resource gw", "", "", 0);
+    let problems = format!(
+        "<problems><problem id='p' record='{}'/></problems></status>",
+        json!(problem)
+    );
+    let text = CIB.replace("</status>", &problems);
+    let cib = Cib::new(parse(text.as_bytes(), &Limits::CIB).expect("well-formed XML"));
     let mut metrics = Metrics::new(&Paths::from_dir_or_env(Some(dir.path())));
     let found = observation(Mono::now(), &cib, false);
     metrics.outages.observe(&found, &LastHeard::new());

@@ -32,6 +32,7 @@ pub(in crate::ui) fn render_add_buttons(context: &PageContext, kinds: &[ObjectKi
     html! {
         @if can_configure(context) {
             div.row {
+                @if kinds.contains(&ObjectKind::Resource) { a.button href=(ObjectRoute::NewService.path()) { (context.locale.add_service()) } }
                 @for kind in kinds { a.button href=(ObjectRoute::New(*kind).path()) { (context.locale.form_add(*kind)) } }
             }
         }

@@ -10,6 +10,7 @@ mod list;
 mod page;
 mod review;
 mod route;
+mod service;
 mod staging;
 
 pub(super) use list::{render_add_buttons, render_related, render_tabs};

@@ -41,6 +41,7 @@ pub(in crate::ui) fn handle_request(
         || staging::with_staged(context, newest().unwrap_or_else(|_| context.cib().clone()));
     let (cib, target) = match route {
         ObjectRoute::List => return Ok(list::render_view(context, form).into()),
+        ObjectRoute::NewService => return Ok(super::service::handle_request(context, form)),
         ObjectRoute::Staged => return Ok(handle_staged(context, form)),
         ObjectRoute::Delete(id) => return handle_deletion(context, &newest(), id, form),
         ObjectRoute::New(kind @ (ObjectKind::Resource | ObjectKind::FenceDevice)) => {
@@ -217,15 +218,15 @@ fn handle_staged(context: &PageContext, form: &FormFields) -> PageResponse {
 }
 
 /// The parts of a form's page.
-struct FormPage<'a> {
-    title: String,
-    introduction: Markup,
-    fields: Markup,
-    review: Review<'a>,
+pub(super) struct FormPage<'a> {
+    pub(super) title: String,
+    pub(super) introduction: Markup,
+    pub(super) fields: Markup,
+    pub(super) review: Review<'a>,
 }
 
 impl FormPage<'_> {
-    fn render(self, context: &PageContext, form: &FormFields) -> PageContent {
+    pub(super) fn render(self, context: &PageContext, form: &FormFields) -> PageContent {
         let path = self.review.path;
         let body = html! {
             section #answer .answer.meant aria-labelledby="said" {

@@ -19,6 +19,7 @@ const NEW_KINDS: [(ObjectKind, &str); 7] = [
 pub(in crate::ui) enum ObjectRoute {
     List,
     New(ObjectKind),
+    NewService,
     Edit(String),
     Delete(String),
     Properties,
@@ -33,6 +34,7 @@ impl ObjectRoute {
             ["objects"] => Self::List,
             ["objects", id, "edit"] => Self::Edit((*id).to_owned()),
             ["objects", id, "delete"] => Self::Delete((*id).to_owned()),
+            ["new", "service"] => Self::NewService,
             ["new", kind] => Self::New(NEW_KINDS.iter().find(|it| it.1 == *kind)?.0),
             ["staged"] => Self::Staged,
             ["properties"] => Self::Properties,
@@ -43,6 +45,7 @@ impl ObjectRoute {
     pub(in crate::ui) fn path(&self) -> String {
         let rest = match self {
             Self::Staged => "staged".to_owned(),
+            Self::NewService => "new/service".to_owned(),
             Self::List => "objects".to_owned(),
             Self::Edit(id) => format!("objects/{}/edit", percent_encode(id)),
             Self::Delete(id) => format!("objects/{}/delete", percent_encode(id)),

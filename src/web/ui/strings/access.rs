@@ -38,6 +38,11 @@ texts! {
         de "Keine der für Sie sichtbaren Ressourcen ist ausgefallen."
         zh "您可见的资源均未中断。"
     }
+    states_are_hidden {
+        en "Your role does not show whether these resources are running."
+        de "Ihre Rolle zeigt nicht, ob diese Ressourcen laufen."
+        zh "您的角色无法查看这些资源是否在运行。"
+    }
     hidden_by_acls { en "hidden by ACLs" de "durch ACLs verborgen" zh "已被 ACL 隐藏" }
     needs_whole_configuration {
         en "This view depends on the whole configuration, and ACLs hide part of it from you."

@@ -22,6 +22,7 @@ mod objects;
 mod overview;
 mod plan;
 mod resource;
+mod services;
 mod states;
 mod timeline;
 mod what_if;

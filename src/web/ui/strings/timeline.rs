@@ -7,13 +7,11 @@ use crate::ui::incident::TimelineEventKind;
 
 texts! {
     timeline_coverage {
-        en "Outages and millisecond timestamps are available only for the time since the web \
-             server started. Earlier history includes decisions with their reasons, the last \
-             operation of each kind, configuration changes and fencing."
-        de "Unterbrechungen und millisekundengenaue Zeitstempel sind nur für die Zeit seit dem \
-             Start des Webservers verfügbar. Der ältere Verlauf enthält Entscheidungen mit ihren \
-             Gründen, die letzte Operation jedes Typs, Konfigurationsänderungen und Fencing."
-        zh "中断记录和毫秒级时间戳仅涵盖 Web 服务器启动之后的时段。更早的历史包括决策及其原因、每类操作的最近一次执行、配置更改和隔离记录。"
+        en "The cluster records its problems. Single actions and brief outages are known in \
+             milliseconds only for the time since the web server started."
+        de "Der Cluster zeichnet seine Probleme auf. Einzelne Aktionen und kurze Unterbrechungen sind \
+             nur für die Zeit seit dem Start des Webservers millisekundengenau bekannt."
+        zh "集群会记录其问题。单个操作和短暂中断的毫秒级时间仅涵盖 Web 服务器启动之后的时段。"
     }
     as_text {
         en "As text"
@@ -102,6 +100,8 @@ texts! {
         zh "{node} 停止响应，被判定为失联"
     }
     quorum_was_lost { en "Quorum was lost" de "Das Quorum ging verloren" zh "仲裁丢失" }
+    node_shut_down(node: &str) { en "{node} shut down" de "{node} wurde heruntergefahren" zh "{node} 已关闭" }
+    service_still_down(service: &str) { en "{service} is still down" de "{service} ist weiterhin ausgefallen" zh "{service} 仍处于中断状态" }
     node_came_online(node: &str) { en "{node} came online" de "{node} ging online" zh "{node} 已上线" }
     service_was_down(service: &str) { en "{service} was down" de "{service} war ausgefallen" zh "{service} 中断" }
     were_lost(nodes: &str, count: usize) {
