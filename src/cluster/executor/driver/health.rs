@@ -13,6 +13,9 @@ use crate::terms::{ExecStatus, OcfExit, Verb};
 const START_PARAMETER: &str = "CRM_meta_health_check";
 /// The pause between attempts. It doubles from the first to the second value.
 const RETRY_RANGE_MS: (u64, u64) = (20, 250);
+/// A running service fails after this many checks, a second apart. One lost request must not restart it.
+const ATTEMPTS: u32 = 3;
+const CONFIRMATION_PAUSE_MS: u64 = 1_000;
 /// How often a start looks whether its service has ended.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -70,10 +73,14 @@ impl ServiceCheck {
         let (sender, result) = tokio::sync::oneshot::channel();
         tokio::spawn(async move {
             let left_ms = || self.deadline.since(Mono::now());
-            let (mut pause_ms, longest_ms) = RETRY_RANGE_MS;
+            let ((mut pause_ms, longest_ms), mut attempts_left) = match self.is_first_run {
+                true => (RETRY_RANGE_MS, u32::MAX),
+                false => ((CONFIRMATION_PAUSE_MS, CONFIRMATION_PAUSE_MS), ATTEMPTS),
+            };
             loop {
-                let result = self.check.run(left_ms().max(longest_ms)).await;
-                let may_retry = self.is_first_run && left_ms() > longest_ms && !sender.is_closed();
+                let result = self.check.run(left_ms().max(RETRY_RANGE_MS.1)).await;
+                attempts_left -= 1;
+                let may_retry = attempts_left > 0 && left_ms() > longest_ms && !sender.is_closed();
                 if result.is_ok() || !may_retry {
                     return sender.send(result);
                 }
