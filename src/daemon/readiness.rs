@@ -236,6 +236,7 @@ pub(super) async fn handle_request(
         let ReadinessRequest::Validate {
             configuration,
             contacts_devices,
+            device,
         } = request
         else {
             // Recording the result might wait for that disk.
@@ -254,6 +255,7 @@ pub(super) async fn handle_request(
         let scope = Scope::Change {
             configuration: xml::parse(configuration, &Limits::CIB).map_err(|e| e.to_string())?,
             contacts_devices,
+            device,
         };
         inspection(service, &service.raft.local(), scope)
             .run()

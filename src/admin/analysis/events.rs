@@ -264,7 +264,13 @@ pub fn config_change_event(entry: &HistoryEntry) -> ClusterEventRecord {
             user: Some(entry.user.clone())
                 .filter(|it| !it.is_empty())
                 .or(entry.uid.map(|it| format!("uid {it}"))),
-            objects: objects.clone().collect(),
+            objects: match entry.switch() {
+                Some(switch) => objects
+                    .clone()
+                    .map(|id| format!("{id} ({switch})"))
+                    .collect(),
+                None => objects.clone().collect(),
+            },
             comment: entry.comment.clone(),
         },
         about: objects.chain(node).collect(),

@@ -128,6 +128,17 @@ impl RecordedProblem {
         self.until_ms.is_none()
     }
 
+    /// Whether people can be told of it. After a failure, it takes a moment to see whether the service comes back, which
+    /// decides the severity.
+    pub fn is_ripe(&self, now_ms: i64) -> bool {
+        const RECOVERY_MS: u64 = 15_000;
+        let is_back = self.down_since_ms.is_none() && now_ms.abs_diff(self.from_ms) >= RECOVERY_MS;
+        self.kind != ProblemKind::ServiceFailed
+            || !self.is_open()
+            || is_back
+            || now_ms.abs_diff(self.from_ms) >= 2 * RECOVERY_MS
+    }
+
     /// Returns the total length of its outages up to this time.
     pub fn outage_ms(&self, now_ms: i64) -> u64 {
         let present = self.down_since_ms.map_or(0, |since| now_ms - since);

@@ -9,7 +9,7 @@ use super::{
     fencing_attempts::FencingAttempts,
     incidents::IncidentKind,
     pending_ops,
-    problem_record::{ProblemKind, recorded_problems},
+    problem_record::{ProblemKind, RecordedProblem, recorded_problems},
     readiness,
     service::{Impairment, Service, ServiceState, pending_state, services, services_of},
 };
@@ -33,6 +33,9 @@ const SLOW_OPERATION_S: i64 = 10;
 const OVERLAP_SHOWN_S: i64 = 86_400;
 /// Seconds for which that is an open problem.
 const OVERLAP_OPEN_S: i64 = 60;
+
+/// The age of a problem at which its message should have arrived.
+const UNDELIVERED_MS: i64 = 45_000;
 
 /// One problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,8 +112,12 @@ pub fn find_problems(
     cluster: Option<&ClusterStatus>,
 ) -> Vec<ClusterProblem> {
     let mut found = current_problems(cib, facts, cluster);
-    let record = recorded_problems(cib).into_iter();
-    for open in record.filter(|it| it.is_open() && it.subject.starts_with("resource ")) {
+    let record = recorded_problems(cib);
+    found.extend(undelivered_alerts(cib, &record));
+    for open in record
+        .into_iter()
+        .filter(|it| it.is_open() && it.subject.starts_with("resource "))
+    {
         let is_about = |it: &&mut ClusterProblem| match &it.class {
             Some((_, subject)) => *subject == open.subject,
             None => open
@@ -131,6 +138,28 @@ pub fn find_problems(
         }
     }
     found
+}
+
+/// Names the alert recipients that messages do not reach. No alert can report that.
+fn undelivered_alerts(cib: &Cib, record: &[RecordedProblem]) -> Option<ClusterProblem> {
+    let is_late = |since_ms: i64| clock::wall_ms() - since_ms > UNDELIVERED_MS;
+    let owed = record
+        .iter()
+        .filter(|it| is_late(it.from_ms))
+        .flat_map(|it| &it.untold);
+    let alerts = cib.section("alerts")?;
+    let alerts = owed.filter_map(|id| alerts.children().find(|it| it.find_id(id).is_some())?.id());
+    let names = Vec::from_iter(std::collections::BTreeSet::from_iter(alerts));
+    (!names.is_empty()).then(|| ClusterProblem {
+        what: "cluster".into(),
+        why: format!(
+            "messages of the alert {} are not being delivered",
+            names.join(", ")
+        ),
+        is_sentence: true,
+        look: "journalctl -u systole -g alert on the DC".into(),
+        class: None,
+    })
 }
 
 /// Returns what is wrong now: cluster first, then nodes, then resources, then latent faults.
@@ -178,7 +207,17 @@ pub(super) fn current_problems(
             .into_iter()
             .partition(|rsc| is_unhealthy(facts, *rsc));
         let parts = services_of(facts, top, &services);
-        if !unhealthy.is_empty() {
+        let wait = (!unhealthy.is_empty()).then(|| super::takeover::describe_wait(cib, facts, top));
+        if let Some(why) = wait.flatten() {
+            let id = &facts.rscs[top].xml_id;
+            found.push(ClusterProblem {
+                what: format!("resource {id}"),
+                why: why.trim_end_matches('.').replace('`', ""),
+                is_sentence: true,
+                look: format!("crm explain {id}"),
+                class: service_class(facts, ProblemKind::ServiceDown, top),
+            });
+        } else if !unhealthy.is_empty() {
             let outcome = &planned.get_or_insert_with(plan).outcome;
             let awaited =
                 awaited.get_or_insert_with(|| pending_ops::awaited_operations(cib, outcome));

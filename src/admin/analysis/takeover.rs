@@ -120,9 +120,9 @@ fn owner_node_state<'a>(cib: &'a Cib, owner: OwnershipEntry<'_>) -> Option<&'a E
     cib.status()?.child_by_id("node_state", owner.node_id())
 }
 
-/// Returns one line for each offline node that may still run resources, with the remedy.
-pub fn describe_blocking_nodes(cib: &Cib) -> Vec<String> {
-    let is_offline = |owner: &OwnershipEntry<'_>| {
+/// Returns the resources that may still be active on offline nodes.
+pub(crate) fn blocking_owners(cib: &Cib) -> impl Iterator<Item = OwnershipEntry<'_>> {
+    let is_offline = move |owner: &OwnershipEntry<'_>| {
         owner_node_state(cib, *owner).is_none_or(|state| match state.get("remote_node") {
             Some("true") => NodeState::read(state).in_ccm.unwrap_or(0) == 0,
             _ => !NodeState::read(state).is_active(),
@@ -133,8 +133,47 @@ pub fn describe_blocking_nodes(cib: &Cib) -> Vec<String> {
         Some(LeaseExpiryAction::Demote) => owner.is_promoted(),
         _ => !owner.is_on_guest(),
     };
+    ownership::owners(cib).filter(blocks).filter(is_offline)
+}
+
+/// If a resource is down only because it may still be active on a node that is offline, says how long that lasts.
+pub(crate) fn describe_wait(
+    cib: &Cib,
+    facts: &Facts,
+    rsc: crate::policy::RscIdx,
+) -> Option<String> {
+    let parts = Vec::from_iter(facts.leaves(rsc).into_iter().map(|it| &facts.rscs[it]));
+    let is_waiting = |id: &str| {
+        parts
+            .iter()
+            .all(|it| it.xml_id != id || it.active.is_empty())
+    };
+    let mut owners = Vec::from_iter(blocking_owners(cib));
+    owners.retain(|it| {
+        parts.iter().any(|part| part.xml_id == it.base_resource()) && is_waiting(it.base_resource())
+    });
+    let (id, node) = (&facts.rscs[rsc].xml_id, owners.first()?.node());
+    let delays = takeover_delays(cib, facts, None, &[node.to_owned()]);
+    let delay = owners
+        .iter()
+        .filter_map(|it| delays.get(it.base_resource()))
+        .max();
+    let when = match delay.and_then(|it| it.ms()) {
+        Some(ms) => format!(
+            "It starts elsewhere {} after the loss, when {node} must have stopped it. ",
+            readable(ms)
+        ),
+        None => String::new(),
+    };
+    Some(format!(
+        "{id} does not run, because it may still be active on {node}, which is lost. {when}If {node} is off, `crm node clearstate {node}` ends the wait."
+    ))
+}
+
+/// Returns one line for each offline node that may still run resources, with the remedy.
+pub fn describe_blocking_nodes(cib: &Cib) -> Vec<String> {
     let mut by_node: BTreeMap<&str, Vec<OwnershipEntry<'_>>> = BTreeMap::new();
-    for owner in ownership::owners(cib).filter(blocks).filter(is_offline) {
+    for owner in blocking_owners(cib) {
         by_node.entry(owner.node()).or_default().push(owner);
     }
     let line = |(node, owners): (&str, Vec<OwnershipEntry<'_>>)| {

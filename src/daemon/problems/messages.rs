@@ -1,6 +1,6 @@
 //! What people are told about problems.
 
-use systole_admin::analysis::problem_record::RecordedProblem;
+use systole_admin::analysis::problem_record::{ProblemKind, RecordedProblem};
 
 use crate::alerts::{AlertEvent, AlertKind, Moment, ProblemNotice};
 use crate::terms::{NodeName, span};
@@ -26,7 +26,7 @@ impl Message {
                 } else {
                     &it.untold
                 };
-                untold.iter().any(|it| it == recipient)
+                untold.iter().any(|it| it == recipient) && it.is_ripe(crate::clock::wall_ms())
             };
             let mut problems =
                 Vec::from_iter(record.iter().filter(is_owed).map(|it| it.id.clone()));
@@ -72,10 +72,12 @@ impl Message {
             .iter()
             .min_by_key(|it| it.kind)
             .expect("a message has a problem");
-        let headline = if self.is_end {
-            &worst.latest
-        } else {
-            &worst.cause
+        let headline = match worst.about.first() {
+            _ if self.is_end => worst.latest.clone(),
+            Some(service) if worst.kind == ProblemKind::ServiceDown && worst.failures > 0 => {
+                format!("{service} is down: {}", worst.cause)
+            }
+            _ => worst.cause.clone(),
         };
         let notice = ProblemNotice {
             id: self.problems.join(" "),
@@ -85,7 +87,7 @@ impl Message {
             cluster: cluster.to_owned(),
             subject: worst.subject.clone(),
             summary: match all.len() - 1 {
-                0 => headline.clone(),
+                0 => headline,
                 more => format!("{headline} (and {more} more)"),
             },
             details: Vec::from_iter(all.iter().map(|it| self.describe(it))).join("\n"),
@@ -105,8 +107,13 @@ impl Message {
             ..
         } = problem;
         let Some(until_ms) = problem.until_ms.filter(|_| self.is_end) else {
+            let now = if latest == cause {
+                String::new()
+            } else {
+                format!("  now: {latest}\n")
+            };
             return format!(
-                "{cause}\n  {}\n  details: {command}\n",
+                "{cause}\n{now}  {}\n  details: {command}\n",
                 problem.describe_course()
             );
         };
@@ -138,8 +145,6 @@ pub(super) fn log_changes(old: &[RecordedProblem], new: &[RecordedProblem]) {
 
 #[cfg(test)]
 mod tests {
-    use systole_admin::analysis::problem_record::ProblemKind;
-
     use super::*;
 
     /// Returns the size of each message about this many problems that have ended untold.

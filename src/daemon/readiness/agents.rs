@@ -46,6 +46,8 @@ pub(super) enum Scope {
     Change {
         configuration: Element,
         contacts_devices: bool,
+        /// A fence device to test even if it is unchanged.
+        device: Option<String>,
     },
 }
 
@@ -138,6 +140,7 @@ impl Inspection {
         if let Scope::Change {
             configuration,
             contacts_devices,
+            device,
         } = &self.scope
         {
             let mut root = self.cib.root().clone();
@@ -163,7 +166,7 @@ impl Inspection {
                 mistakes.extend(try_health_checks(it, &old).await);
             }
             let old = std::mem::replace(&mut devices, devices_of(&cib));
-            devices.retain(|it| !old.contains(it));
+            devices.retain(|it| !old.contains(it) || device.as_deref() == Some(it.0.id.as_str()));
         }
         baseline.retain(|id, _| self.active.contains(id));
         let mut faults = prerequisites::check(&self.agent_env, &resources, &self.members).await;

@@ -197,7 +197,12 @@ fn find_unmet_need(
 ) -> Option<String> {
     let needs = &unit.needs;
     let programs = needs.programs.iter().filter_map(|it| match Path::new(it) {
-        _ if is_missing(agent_env, resource, it) => Some(format!("{it} is not installed")),
+        file if is_missing(agent_env, resource, it) => {
+            Some(match file.is_absolute() && file.exists() {
+                true => format!("{it} is not executable"),
+                false => format!("{it} is not installed"),
+            })
+        }
         file if file.is_absolute() && resource.is_testable() => {
             why_not_executable(agent_env, resource, file)
         }

@@ -121,6 +121,9 @@ pub enum ReadinessRequest {
         configuration: String,
         /// Whether to log in to fence devices, besides validating their parameters.
         contacts_devices: bool,
+        /// A fence device to test even if it is unchanged.
+        #[serde(default)]
+        device: Option<String>,
     },
 }
 

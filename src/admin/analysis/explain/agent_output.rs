@@ -110,6 +110,12 @@ pub fn as_text(outputs: &[FailureOutput]) -> String {
             out.push_str(&format!("  | {line}\n"));
         }
     }
+    let is_from_systemd = |line: &String| line.contains(".service");
+    if outputs.iter().any(|it| !it.lines.is_empty())
+        && outputs.iter().flat_map(|it| &it.lines).all(is_from_systemd)
+    {
+        out.push_str("The program wrote nothing to the journal. If it has a log file of its own, read that.\n");
+    }
     out
 }
 

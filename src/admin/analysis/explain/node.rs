@@ -311,6 +311,12 @@ fn describe_offline_evidence(context: &ExplainContext, node: NodeIdx) -> String 
     let attribute = |name: &str| state.get(name);
     let incarnation_is_fenced = attribute("incarnation").is_some()
         && attribute("incarnation") == attribute("fenced-incarnation");
+    if crate::analysis::takeover::blocking_owners(&context.cib).any(|it| it.node_id() == id) {
+        let name = &facts.nodes[node].name;
+        return format!(
+            "it is lost, and may still be stopping its resources. If it is off, run `crm node clearstate {name}`"
+        );
+    }
     match attribute("proof").filter(|_| incarnation_is_fenced) {
         Some(by) => format!("its loss is proven by {by}"),
         None if is_recorded && attribute("incarnation").is_none() && !state.has("remote_node") => {

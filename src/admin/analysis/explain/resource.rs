@@ -57,6 +57,14 @@ pub fn explain_resource(
     top: RscIdx,
     only: Option<NodeIdx>,
 ) -> ExplanationText {
+    let wait = crate::analysis::takeover::describe_wait(&context.cib, &context.outcome.facts, top);
+    if let Some(head) = wait.filter(|_| only.is_none()) {
+        return ExplanationText {
+            head,
+            more: Vec::new(),
+            changes: Vec::new(),
+        };
+    }
     let explanation = summary::build_summary(context, &mut DryRunner::new(context), top, only);
     let changes = explanation.changes.iter();
     ExplanationText {

@@ -31,6 +31,8 @@ pub struct Observation {
     pub(super) failures: BTreeMap<String, Vec<(String, Symptom)>>,
     /// The services that clients cannot use.
     pub(super) down: BTreeSet<String>,
+    /// Those of them that wait for a lost node or for an operator.
+    pub(super) blocked: BTreeSet<String>,
     /// The state of each service and node, for the end of a problem.
     pub(super) states: BTreeMap<String, String>,
     /// The parts of each service, and the services on each node.
@@ -58,6 +60,18 @@ impl Observation {
         for top in &facts.top {
             this.add_service(&facts, *top, &services);
         }
+        let blocked = services
+            .values()
+            .filter(|it| it.state == ServiceState::Blocked)
+            .map(|it| it.id.as_str());
+        let waiting = crate::analysis::takeover::blocking_owners(cib).map(|it| it.base_resource());
+        let ids = BTreeSet::from_iter(blocked.chain(waiting));
+        let is_blocked = |subject: &&String| {
+            this.about[*subject]
+                .iter()
+                .any(|it| ids.contains(it.as_str()))
+        };
+        this.blocked = this.down.iter().filter(is_blocked).cloned().collect();
         for (at, node) in facts.nodes.enumerate() {
             let subject = format!("node {}", node.name);
             let is_absent =

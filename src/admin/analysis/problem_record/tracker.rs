@@ -16,6 +16,8 @@ const QUIET_RANGE_MS: (u64, u64) = (20_000, 600_000);
 const RELAPSE_MS: u64 = 300_000;
 /// How long planned work, or a slow action, may affect a service before that is a problem.
 const PLANNED_MS: u64 = 300_000;
+/// A service that is down for this long has an outage, not a restart.
+const OUTAGE_MS: u64 = 10_000;
 /// Texts contain times, so each rewrite would lead to another.
 const REWRITE_INTERVAL_MS: u64 = 10_000;
 
@@ -63,14 +65,15 @@ impl Circumstances<'_> {
     }
 
     /// Returns how long a symptom must last to be a problem.
-    fn grace_ms(&self, kind: ProblemKind, seen: &Observation) -> u64 {
+    fn grace_ms(&self, subject: &str, kind: ProblemKind, seen: &Observation) -> u64 {
         use ProblemKind::*;
         match kind {
             NoQuorum | Overlap | NodeLost | ServiceFailed => 0,
             NodeAbsent => 3 * PLANNED_MS,
+            ServiceDown if seen.blocked.contains(subject) => OUTAGE_MS,
             _ if seen.has_planned_work => PLANNED_MS,
             ServiceDown if self.is_busy => PLANNED_MS,
-            ServiceDown | NodeDegraded => 10_000,
+            ServiceDown | NodeDegraded => OUTAGE_MS,
             ServiceDegraded | NotReady => 30_000,
         }
     }
@@ -170,7 +173,7 @@ impl ProblemTracker {
             // Before the history shows a failure of a service, its symptom may be planned work.
             let has_failed = is_down && seen.failures.contains_key(subject) && !at.is_busy;
             let is_due = |it: &&Symptom| {
-                has_failed || at.now.since(course.began) >= at.grace_ms(it.kind, seen)
+                has_failed || at.now.since(course.began) >= at.grace_ms(subject, it.kind, seen)
             };
             let first = failures.first().copied().or(symptom.filter(is_due));
             if !is_troubled && !course.is_over {
@@ -205,7 +208,20 @@ impl ProblemTracker {
         problem.retry_at_ms = retry.map(|it| problem.retry_at_ms.unwrap_or(at.wall_ms(it.1)));
         // A failure that a restart is dealing with is no outage yet.
         let lasting = symptom.filter(|it| it.kind != ProblemKind::ServiceDown || !at.is_busy);
-        problem.kind = lasting.map_or(problem.kind, |it| it.kind.min(problem.kind));
+        let is_outage = problem
+            .down_since_ms
+            .is_some_and(|it| at.now_ms.abs_diff(it) >= OUTAGE_MS);
+        let kinds = lasting
+            .map(|it| it.kind)
+            .filter(|it| *it != ProblemKind::ServiceDown)
+            .into_iter();
+        problem.kind = kinds
+            .chain(is_outage.then_some(ProblemKind::ServiceDown))
+            .fold(problem.kind, Ord::min);
+        // Those who are paged only for critical problems have not been told yet.
+        if problem.kind.severity() != before.kind.severity() {
+            problem.untold = at.recipients.to_vec();
+        }
         if let Some(latest) = failures.last().copied().or(lasting)
             && (*problem != before || at.now.since(course.rewritten) >= REWRITE_INTERVAL_MS)
         {
@@ -221,7 +237,7 @@ impl ProblemTracker {
                 .states
                 .get(subject)
                 .cloned()
-                .unwrap_or_else(|| "it no longer occurs".into());
+                .unwrap_or_else(|| format!("{subject}: the problem no longer occurs"));
             problem.untold_of_end = at.recipients.to_vec();
         }
     }
@@ -305,6 +321,22 @@ mod tests {
             (5_000, Some(301_000), 60)
         );
         assert_eq!([&it.untold, &it.untold_of_end], [&["mail"]; 2]);
+    }
+
+    #[test]
+    fn a_failure_becomes_critical_when_the_service_stays_down() {
+        let kind_after = |down_s| {
+            let record = run(40, |second, seen, _| {
+                fail(seen, WEB, second.min(1));
+                seen.down
+                    .extend((1..down_s).contains(&second).then(|| WEB.to_owned()));
+            });
+            record[0].kind
+        };
+        assert_eq!(
+            [kind_after(5), kind_after(30)],
+            [ProblemKind::ServiceFailed, ProblemKind::ServiceDown]
+        );
     }
 
     #[test]
