@@ -2,7 +2,7 @@
 //! element that the XPath matches is marked with that kind. The nearest mark on an element or its
 //! ancestors determines the access to that element. // rules/cluster §6
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Change, Cib, Error, Origin, Patch, config::options, patch};
 use crate::xml::{Element, Node, XPath, xpath::literal};
@@ -84,6 +84,33 @@ impl Acl {
     /// Whether the user may write the entire status section.
     pub fn writes_status(&self, root: &Element) -> bool {
         !self.has_deny_rule() && may_write(root, "/cib/status", &self.marks(root))
+    }
+
+    /// Returns the tags of the sections and the ids of the elements that the user may write.
+    pub fn writable(&self, root: &Element) -> BTreeSet<String> {
+        fn visit(
+            element: &Element,
+            path: &mut Vec<usize>,
+            marked: &MarksByPath,
+            found: &mut BTreeSet<String>,
+        ) {
+            if is_path_writable(path, marked) {
+                found.insert(element.id().unwrap_or(element.tag()).to_owned());
+            }
+            for (index, node) in element.nodes().iter().enumerate() {
+                if let Some(child) = node
+                    .as_element()
+                    .filter(|it| !it.is("status") && !it.tag().ends_with("_ref"))
+                {
+                    path.push(index);
+                    visit(child, path, marked, found);
+                    path.pop();
+                }
+            }
+        }
+        let mut found = BTreeSet::new();
+        visit(root, &mut Vec::new(), &self.marks(root), &mut found);
+        found
     }
 
     fn has_deny_rule(&self) -> bool {

@@ -15,6 +15,7 @@ mod version;
 
 pub mod acl;
 pub mod config;
+pub mod edit;
 pub mod patch;
 pub mod schema;
 pub mod status;

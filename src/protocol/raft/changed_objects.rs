@@ -188,6 +188,46 @@ fn containing_object(path: &str) -> Option<String> {
     }
 }
 
+impl super::HistoryEntry {
+    /// Returns the setting, such as `standby=on`, if the change only sets or removes one that switches an object on or off.
+    pub fn switch(&self) -> Option<String> {
+        const SWITCHES: [&str; 5] = [
+            "standby",
+            "maintenance",
+            "maintenance-mode",
+            "target-role",
+            "is-managed",
+        ];
+        const MAX_PATCH_BYTES: usize = 2_000;
+        let text = self
+            .patch
+            .as_deref()
+            .filter(|it| it.len() <= MAX_PATCH_BYTES)?;
+        let patch =
+            Patch::from_element(&crate::xml::parse(text, &crate::xml::Limits::STORED).ok()?)
+                .ok()?;
+        let changes = Vec::from_iter(patch.changes.iter().filter(|it| it.path() != "/cib"));
+        let mut element = match changes[..] {
+            [Change::Create { node, .. }] => node.as_element()?,
+            [Change::Modify { result, .. }] => result,
+            [Change::Delete { path, .. }] => {
+                let name = SWITCHES
+                    .iter()
+                    .find(|it| path.ends_with(&format!("-{it}']")))?;
+                return Some(format!("-{name}"));
+            }
+            _ => return None,
+        };
+        if let [pair] = element.nodes()
+            && element.tag().ends_with("_attributes")
+        {
+            element = pair.as_element()?;
+        }
+        let name = element.get("name").filter(|it| SWITCHES.contains(it))?;
+        Some(format!("{name}={}", element.get("value")?))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
