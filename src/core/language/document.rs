@@ -92,6 +92,28 @@ impl BatchContext {
     }
 }
 
+fn is_additive(place: ObjectSection) -> bool {
+    use ObjectSection::{Node, OpDefaults, Property, RscDefaults};
+    matches!(place, Node | OpDefaults | Property | RscDefaults)
+}
+
+/// Rejects a second, different definition of an object, which would silently replace the first.
+fn reject_redefinitions(objects: &[Object]) -> Result<(), SyntaxError> {
+    let mut first = BTreeMap::new();
+    for object in objects.iter().filter(|it| !is_additive(it.place)) {
+        let earlier = first.insert((object.element.tag(), object.id()), &object.element);
+        if earlier.is_some_and(|it| *it != object.element) {
+            let what = format!(
+                "there is already a definition of {:?} in this text",
+                object.id()
+            );
+            return Err(SyntaxError::at(object.name_span.clone(), what)
+                .with_hint("combine the two statements, or rename one"));
+        }
+    }
+    Ok(())
+}
+
 /// Whether elements with this tag are resources.
 pub(crate) fn is_resource(tag: &str) -> bool {
     matches!(tag, "primitive" | "group" | "clone" | "master" | "bundle")
@@ -220,9 +242,10 @@ impl Document {
     }
 
     /// Adds or updates objects, then checks that all their references resolve.
-    pub fn put_all(&mut self, objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
+    pub fn put_all(&mut self, mut objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
         let old = self.configuration.clone();
         let explicit = explicit_ids(&objects);
+        self.unmask(&mut objects)?;
         self.put_each(objects, mode)?;
         if preserve::restore_unchanged(&mut self.configuration, &old, &explicit) {
             self.rebuild_index();
@@ -236,8 +259,8 @@ impl Document {
         self.positions = PositionIndex::build(&self.configuration);
     }
 
-    fn put_each(&mut self, mut objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
-        self.unmask(&mut objects)?;
+    fn put_each(&mut self, objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
+        reject_redefinitions(&objects)?;
         let references: Vec<(String, ObjectSection, Vec<(String, Range<usize>)>)> = objects
             .iter()
             .map(|object| {
@@ -250,6 +273,7 @@ impl Document {
             .collect();
         let id_references = owner_references::id_references(&objects);
         self.batch = BatchContext::from_objects(&objects);
+        let mut option_sets = BTreeSet::new();
         if let Some(constraints) = self.configuration.child("constraints") {
             self.batch.constrained =
                 redirect_constraints::referenced_resources(constraints, &self.batch.constraints);
@@ -274,7 +298,10 @@ impl Document {
             .chain(groups)
             .chain(clones)
         {
-            self.put(object, mode)?;
+            // Further statements for a set of options or a node add to the first.
+            let is_further = is_additive(object.place)
+                && !option_sets.insert((object.place, object.id().to_owned()));
+            self.put(object, if is_further { Mode::Update } else { mode })?;
         }
         self.batch = BatchContext::default();
         self.resolve_owner_references(&id_references);
@@ -343,6 +370,21 @@ impl Document {
 
     /// Restores the secrets that `show` printed as masks.
     fn unmask(&self, objects: &mut [Object]) -> Result<(), SyntaxError> {
+        for object in objects.iter() {
+            let former = || self.find(object.id()).map(|it| it.1);
+            if let Some(name) = secret::find_damaged_mask(&object.element, former) {
+                let what = format!(
+                    "{}: the value of {name} looks like a damaged mask",
+                    object.id()
+                );
+                return Err(
+                    SyntaxError::at(object.name_span.clone(), what).with_hint(format!(
+                        "write {} to keep the value, or the whole new value",
+                        secret::MASK
+                    )),
+                );
+            }
+        }
         for object in objects
             .iter_mut()
             .filter(|object| secret::has_mask(&object.element))

@@ -3,7 +3,7 @@
 //! `password=` among mount options. `show` prints a mask in place of the value, as crmsh does with
 //! its `obscure` patterns. In input, a mask stands for the existing value.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::LazyLock;
 
@@ -15,6 +15,8 @@ use crate::xml::Element;
 
 /// The text printed instead of a secret.
 pub const MASK: &str = "******";
+/// The text that a diff prints instead of a changed secret.
+pub const CHANGED_MASK: &str = "******(changed)";
 
 /// Name fragments whose values are always secret.
 const SECRET_NAME_PATTERN: &str = "passw|secret|token|community|auth_pass|passphrase$|(?:admin|db|login|root|test|user)_pass$|(?:api|access)[_-]?key$|authorization$|webhook_header$|hexadecimal[_-]kg$|(?:^|[_-])psk$";
@@ -202,6 +204,27 @@ impl SecretMasker {
         masked
     }
 
+    /// Like [`Self::masked`], but marks each secret that has another value in `old`, so that a diff shows it.
+    pub fn masked_after(&self, old: &Element, new: &Element) -> Element {
+        fn mark(masked: &mut Element, new: &Element, values: &BTreeMap<&str, &str>) {
+            let before = new.id().and_then(|id| values.get(id).copied());
+            if masked.get("value") == Some(MASK)
+                && before.is_some_and(|it| new.get("value") != Some(it))
+            {
+                masked.set("value", CHANGED_MASK);
+            }
+            for (masked, new) in masked.children_mut().zip(new.children()) {
+                mark(masked, new, values);
+            }
+        }
+        let values = old
+            .descendants()
+            .filter_map(|it| it.id().zip(it.get("value")));
+        let mut masked = self.masked(new);
+        mark(&mut masked, new, &values.collect());
+        masked
+    }
+
     fn mask(&self, element: &mut Element) {
         let is_secret = |it: &Element| self.hides_value_of(it);
         if is_secret(element) {
@@ -251,6 +274,21 @@ pub const UNKNOWN_VALUE_HINT: &str =
 /// Whether any value in the element is masked.
 pub fn has_mask(element: &Element) -> bool {
     element.get("value") == Some(MASK) || element.children().any(has_mask)
+}
+
+/// Returns the name of a new value that is a mask with a character too few or too many.
+pub(crate) fn find_damaged_mask<'e, 'f>(
+    element: &'e Element,
+    former: impl Fn() -> Option<&'f Element>,
+) -> Option<&'e str> {
+    element.descendants().find_map(|pair| {
+        let (name, value) = (pair.get("name")?, pair.get("value")?);
+        let is_like_mask = value.len() > 3 && value.bytes().all(|it| it == b'*')
+            || (value.starts_with(MASK) || value.ends_with(MASK))
+                && SECRET_NAME_REGEX.is_match(name);
+        let is_stored = || former().is_some_and(|it| unique_value(it, name) == Some(value));
+        (is_like_mask && value != MASK && !is_stored()).then_some(name)
+    })
 }
 
 /// Replaces each mask with the value from the previous version. Pairs are matched by id. Pairs
