@@ -18,12 +18,13 @@ use systole_admin::access;
 use systole_admin::ops::{cluster::cluster_status, former_members};
 
 use crate::backup;
+use crate::cib::edit::with_configuration;
 use crate::cib::{Cib, Command, Op, Origin, Target};
 use crate::clock::{input_at, wall_s};
 use crate::identity_switch::{self, IdentitySwitch, Secrets};
 use crate::outcome::{Failure, admin_failure, confirm, rpc_failure, run_and_report, warn};
 use crate::policy::facts::{self, Facts};
-use crate::raft::{ClusterChange, Member, State};
+use crate::raft::{Member, State};
 use crate::rpc::{self, AdminRequest, AdminResponse, NodeConfig, Paths};
 use crate::secrets::referenced_secrets;
 use crate::terms::CrmExit;
@@ -137,17 +138,14 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
         ..Origin::default()
     };
     let before_rollback = read_facts(&state.cib);
-    if let Some(number) = state.trial.as_ref().map(|trial| trial.number) {
-        let outcome = state.apply_cluster_change(&ClusterChange::EndTrial {
-            number,
-            keep: false,
-            origin: origin(format!("change {number} rolled back")),
-            now_s: wall_s(),
-        });
-        warn(&match outcome.message() {
-            None => format!("change {number} was not confirmed, and is rolled back"),
-            Some(why) => format!("failed to roll back the unconfirmed change {number}: {why}"),
-        });
+    if let Some(trial) = state.trial.take() {
+        let merged = trial.undo(&state.cib);
+        state.cib = Cib::new(with_configuration(state.cib.root(), merged.configuration));
+        warn(&format!(
+            "change {} was not confirmed, and is rolled back",
+            trial.number
+        ));
+        merged.conflicts.iter().for_each(|it| warn(&it.to_string()));
     }
     let facts = read_facts(&state.cib);
     let mut held =

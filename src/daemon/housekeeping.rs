@@ -12,7 +12,8 @@ use crate::cib::config::moves::Move;
 use crate::cib::{Command, Origin, Patch, patch};
 use crate::clock::{Mono, wall_s};
 use crate::counts;
-use crate::raft::{ClusterChange, Error, Raft, State, WriteResponse};
+use crate::raft::rollback::{self, Dependents};
+use crate::raft::{Error, Raft, State};
 use crate::terms::NodeName;
 
 /// Interval between checks.
@@ -69,23 +70,13 @@ pub(super) async fn run_loop(raft: Raft, name: NodeName) {
         }
         let now_s = wall_s();
         for task in due_tasks(&state, expired, now_s) {
-            let (description, is_trial) = (
-                task.describe(),
-                matches!(task, HousekeepingTask::RollBack(_)),
-            );
+            let description = task.describe();
             match run_task(&raft, &name, task, now_s).await {
-                Ok(response) => match response.outcome.message() {
-                    None => {
-                        if is_trial {
-                            counts::TRIALS.add(["expired"]);
-                        }
-                        tracing::info!("{description}");
-                    }
-                    Some(why) => tracing::warn!(
-                        error = %why,
-                        "the cluster rejected a housekeeping task ({description}): {why}"
-                    ),
-                },
+                Ok(None) => tracing::info!("{description}"),
+                Ok(Some(why)) => tracing::warn!(
+                    error = %why,
+                    "a housekeeping task was not completed ({description}): {why}"
+                ),
                 // The task is still due and will be retried.
                 Err(e) => {
                     tracing::warn!(
@@ -148,32 +139,42 @@ impl HousekeepingTask {
     }
 }
 
+/// Returns what the task has left undone, if anything.
 async fn run_task(
     raft: &Raft,
     name: &NodeName,
     task: HousekeepingTask,
     now_s: i64,
-) -> Result<WriteResponse, Error> {
-    let origin = Origin {
+) -> Result<Option<String>, Error> {
+    let origin = |comment| Origin {
         node: name.to_string(),
         client: "systole".into(),
-        comment: task.describe(),
+        comment,
         ..Origin::default()
     };
-    match task {
+    match &task {
         HousekeepingTask::RollBack(number) => {
-            let change = ClusterChange::EndTrial {
-                number,
-                keep: false,
-                origin,
-                now_s,
-            };
-            raft.change(change).await
+            let origin = origin("not confirmed in time".into());
+            let result =
+                rollback::roll_back(raft, *number, Dependents::Keep, origin, now_s).await?;
+            Ok(result.map_or_else(
+                |(_, why)| Some(why),
+                |conflicts| {
+                    counts::TRIALS.add(["expired"]);
+                    conflicts
+                        .iter()
+                        .map(ToString::to_string)
+                        .reduce(|a, b| format!("{a}; {b}"))
+                },
+            ))
         }
         HousekeepingTask::Clear(_, patch) => {
             let input = Some(patch.to_element());
             let command = Command::new(crate::cib::Op::Patch, crate::cib::Target::Whole, input);
-            raft.propose(command.from(origin).at(now_s)).await
+            let response = raft
+                .propose(command.from(origin(task.describe())).at(now_s))
+                .await?;
+            Ok(response.outcome.message())
         }
     }
 }

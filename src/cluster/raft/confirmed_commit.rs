@@ -2,9 +2,7 @@
 //! change is part of the replicated state, so the rollback happens even if the shell, node or
 //! leader that started it is gone.
 //!
-//! A rollback keeps other changes made in the meantime. If those changes depend on the unconfirmed
-//! change, the rollback restores the whole previous configuration instead, except for the `<nodes>`
-//! section.
+//! `rollback` undoes it.
 
 use serde::{Deserialize, Serialize};
 
@@ -42,8 +40,8 @@ impl UnconfirmedChange {
         self.until_s.saturating_sub(self.since_s)
     }
 
-    /// Returns alternative commands that roll the change back in this CIB, in order of preference.
-    /// Each is tried only if the previous one fails.
+    /// Returns the commands by which the logs of earlier releases roll the change back. Each is tried
+    /// only if the previous one fails.
     pub(crate) fn rollback_commands(&self, cib: &Cib) -> Vec<Command> {
         let with = |configuration: &Element| {
             let mut root = Element::new("cib");
@@ -195,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn rollback_drops_dependent_changes_but_keeps_new_nodes() {
+    fn replayed_rollback_drops_dependent_changes_but_keeps_new_nodes() {
         let mut world = World::new();
         world.apply_unconfirmed(Command::create("resources", primitive("b")), 60);
         assert!(world.write(location("l", "b")));
@@ -203,6 +201,22 @@ mod tests {
         assert!(world.write(Command::create("nodes", node)));
         assert_eq!(world.resolve(2, false), Outcome::Done(None));
         assert!(!world.has("b") && !world.has("l") && world.has("1"));
+    }
+
+    #[test]
+    fn undo_keeps_what_a_later_change_depends_on_and_says_so() {
+        let mut world = World::new();
+        let both = ["b", "c"].map(|id| Command::create("resources", primitive(id)));
+        world.apply_unconfirmed(Command::transaction(both.into()), 60);
+        assert!(world.write(location("l", "b")));
+        let merged = world.state.trial.as_ref().unwrap().undo(&world.state.cib);
+        let has = |id| merged.configuration.find_id(id).is_some();
+        assert!(has("b") && has("l") && !has("c"));
+        let kept = merged.configuration.find_id("b").unwrap().to_string();
+        assert!(
+            kept.contains("rollback of change 2: another change has made l depend on b"),
+            "{kept}"
+        );
     }
 
     #[test]

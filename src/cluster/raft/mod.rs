@@ -43,6 +43,7 @@ mod reads;
 mod records;
 mod repair;
 mod replica;
+pub mod rollback;
 mod runtime;
 #[cfg(any(debug_assertions, feature = "simulation"))]
 #[doc(hidden)]

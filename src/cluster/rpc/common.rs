@@ -13,6 +13,7 @@ use crate::cib;
 use crate::clock;
 use crate::counts;
 use crate::lifecycle::VoteRemoval;
+use crate::raft::rollback::{self, Dependents};
 use crate::raft::{
     self, ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State, WriteBody,
     WriteResponse,
@@ -287,7 +288,8 @@ impl CommonAdminHandler {
             .take(last)
             .map(|entry| {
                 let mut entry = entry.as_ref().clone();
-                (entry.configuration, entry.patch) = (None, None);
+                entry.patch = entry.switch().and(entry.patch.take());
+                entry.configuration = None;
                 entry
             })
             .collect();
@@ -336,29 +338,36 @@ impl CommonAdminHandler {
                     .into(),
             });
         };
-        let comment = match (comment, keep) {
-            ("", false) => format!("change {} rolled back", trial.number),
-            (comment, _) => comment.to_owned(),
-        };
-        let origin = cib::Origin {
+        let mut origin = cib::Origin {
             node: self.config.name.to_string(),
             client: "crm".into(),
-            user: caller.user.clone(),
-            uid: Some(caller.uid),
-            comment,
+            comment: comment.to_owned(),
             ..cib::Origin::default()
         };
-        let change = ClusterChange::EndTrial {
-            number: trial.number,
-            keep,
-            origin,
-            now_s: clock::wall_s(),
+        caller.set_origin(&mut origin, &state.cib);
+        let (number, now_s) = (trial.number, clock::wall_s());
+        let ended = match keep {
+            true => rollback::confirm(&self.raft, number, origin, now_s).await?,
+            false => {
+                rollback::roll_back(&self.raft, number, Dependents::Refuse, origin, now_s).await?
+            }
         };
-        let ended = self.change_cluster(change).await;
-        if ended.is_ok() {
-            counts::TRIALS.add([if keep { "confirmed" } else { "rolled_back" }]);
-        }
-        ended
+        let conflicts = ended.map_err(|(exit, message)| Error::Refused { exit, message })?;
+        counts::TRIALS.add([if keep { "confirmed" } else { "rolled_back" }]);
+        Ok(match conflicts.is_empty() {
+            true => AdminResponse::Done,
+            false => AdminResponse::Text(
+                conflicts
+                    .iter()
+                    .map(|it| {
+                        format!(
+                            "{it}
+"
+                        )
+                    })
+                    .collect(),
+            ),
+        })
     }
 
     async fn step_down(&self, node: Option<&str>) -> Result<AdminResponse, Error> {
