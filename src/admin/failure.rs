@@ -184,8 +184,36 @@ impl Diagnostic for Failure {
 
 impl From<cib::Error> for Failure {
     fn from(error: cib::Error) -> Self {
+        let error = match error {
+            cib::Error::Denied { user, what } => cib::Error::Denied {
+                user,
+                what: denied_object(&what).unwrap_or(what),
+            },
+            other => other,
+        };
         Failure::new(error.exit(), error.to_string())
     }
+}
+
+/// Turns a verb and the path of an element into the verb and the object that contains the element.
+fn denied_object(what: &str) -> Option<String> {
+    let (verb, path) = what.split_once(" /cib/configuration/")?;
+    let steps = Vec::from_iter(path.split('/'));
+    let is_member = |step: &&str| step.starts_with("primitive[") || step.starts_with("group[");
+    let at = steps.iter().rposition(is_member).unwrap_or(1);
+    let (tag, id) = steps.get(at)?.strip_suffix("']")?.split_once("[@id='")?;
+    let verb = if at + 1 == steps.len() {
+        verb
+    } else {
+        "change"
+    };
+    Some(match tag {
+        "cluster_property_set" => "change cluster properties".to_owned(),
+        "node" => format!("{verb} the node with the id {id}"),
+        _ if steps[0] == "resources" => format!("{verb} the resource {id}"),
+        _ if steps[0] == "constraints" => format!("{verb} the constraint {id}"),
+        _ => format!("{verb} {id}"),
+    })
 }
 
 impl From<std::io::Error> for Failure {

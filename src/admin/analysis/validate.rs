@@ -333,7 +333,9 @@ fn collect_findings(
             continue;
         }
         let id = constraint.id().unwrap_or_default();
+        // A file without nodes is meant for a cluster that has them.
         if let Some(node) = constraint.get("node")
+            && !nodes.is_empty()
             && !nodes.iter().any(|known| known.eq_ignore_ascii_case(node))
             && !remotes.contains(node)
         {

@@ -1,32 +1,35 @@
-//! Commits a change only if it still has the previewed effect. If the configuration has changed,
-//! the commit is rejected. If only the status has changed, the forecast is recomputed and must
-//! match.
+//! Commits a change if it still does what its preview showed. It is evaluated against the current CIB, and written on the
+//! condition that the configuration is still the same.
 
 use crate::{
     access::Access,
-    analysis::forecast::Forecast,
-    cib::{Cib, Command, Op, Target, patch},
+    cib::{Cib, edit::conditional_patch, patch},
     failure::Failure,
-    rpc::AdminRequest,
+    rpc::{AdminRequest, AdminResponse},
     terms::CrmExit,
     xml::Element,
 };
 
 use super::{
+    dry_run::EvaluatedChange,
     fencing::missing_fence_device_warning,
-    plan::{Mark, Plan, config_version, forecast_change, forecast_steps, query_quorum},
+    plan::{Mark, Plan, config_version},
     request::ChangeRequest,
+    reversal::undo_comment,
 };
 
-/// Maximum number of write attempts. A write is retried if it races with a status update that does
-/// not affect the forecast.
-const MAX_ATTEMPTS: usize = 30;
+/// Maximum number of attempts of a write that races with other changes.
+pub const MAX_ATTEMPTS: usize = 100;
 
 /// Options for a commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CommitOptions {
     /// Identifies the previewed plan. If `None`, the change is committed regardless of its effect.
     pub shown: Option<Mark>,
+    /// Whether any change of the configuration since the preview rejects the commit.
+    pub requires_version: bool,
+    /// Whether to take values from other changes without a preview that has named them.
+    pub force: bool,
     /// Comment for the configuration history.
     pub comment: Option<String>,
     /// Seconds after which the change is rolled back unless confirmed.
@@ -78,46 +81,64 @@ pub fn commit_with_check(
     access: &mut dyn Access,
     change: &ChangeRequest,
     options: &CommitOptions,
-    check: impl FnOnce(&mut dyn Access, &Element, &Element) -> Result<Vec<String>, Failure>,
+    mut check: impl FnMut(&mut dyn Access, &Element, &Element) -> Result<Vec<String>, Failure>,
 ) -> Result<CommitOutcome, CommitRejection> {
-    access.comment_on(options.comment.as_deref().unwrap_or_default());
-    let old = match &options.shown {
-        Some(_) => access.deciding()?,
-        None => access.cib()?,
-    };
-    if let Some(preview) = &options.shown {
-        ensure_preview_current(&preview.version, &old)?;
-    }
-    if change.is_daemon_action() {
-        return perform_action(access, change, options, old);
-    }
-    let mut evaluated = change.evaluate(access, old)?;
-    let notes = check(access, evaluated.old.root(), evaluated.final_cib())?;
-    evaluated.notes.extend(notes);
-    let (old, new) = (evaluated.old.root(), evaluated.final_cib());
-    if patch::diff(old, new).without_versions().changes.is_empty() {
-        return Ok(CommitOutcome {
-            changed: false,
-            notes: evaluated.notes,
-        });
-    }
-    let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);
-    if let Some(preview) = &options.shown {
-        let quorum = query_quorum(access)?;
-        let within_s = options.confirm_within_s;
-        let attempt =
-            write_if_preview_matches(access, old, new, quorum, &preview.digest, within_s)?;
-        if let WriteAttempt::Otherwise(predicted) = attempt {
-            let plan = Plan::new(change, evaluated, &predicted);
-            return Err(CommitRejection::Otherwise(Box::new(plan)));
+    match change {
+        ChangeRequest::Undo { number } => {
+            access.comment_on(&undo_comment(*number, options.comment.as_deref()))
         }
-    } else {
-        write_without_preview(access, old, new, options.confirm_within_s)?;
+        _ => access.comment_on(options.comment.as_deref().unwrap_or_default()),
     }
-    Ok(CommitOutcome {
-        changed: true,
-        notes: evaluated.notes.into_iter().chain(fencing_warning).collect(),
-    })
+    for _ in 0..MAX_ATTEMPTS {
+        let old = match &options.shown {
+            Some(_) => access.deciding()?,
+            None => access.cib()?,
+        };
+        if let Some(preview) = options.shown.as_ref().filter(|_| options.requires_version) {
+            ensure_preview_current(&preview.version, &old)?;
+        }
+        if change.is_daemon_action() {
+            return perform_action(access, change, options, old);
+        }
+        let mut evaluated = change.evaluate(access, old)?;
+        let notes = check(access, evaluated.old.root(), evaluated.final_cib())?;
+        evaluated.notes.extend(notes);
+        match &options.shown {
+            Some(preview) => ensure_same_plan(access, change, &evaluated, preview)?,
+            None if options.force || evaluated.conflicts.is_empty() => {}
+            None => {
+                let hint =
+                    "review the plan and send its version and digest, or send \"force\": true";
+                return Err(conflict_error(&evaluated.conflicts).with_hint(hint).into());
+            }
+        }
+        let (old, new) = (evaluated.old.root(), evaluated.final_cib());
+        let changed = !patch::diff(old, new).changes.is_empty();
+        let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);
+        if !changed || write_if_unchanged(access, old, new, options.confirm_within_s)? {
+            if let ChangeRequest::Undo { number } = change {
+                release_undone(access, *number);
+            }
+            let notes = evaluated.notes.into_iter().chain(evaluated.conflicts);
+            let notes = notes.chain(fencing_warning).collect();
+            return Ok(CommitOutcome { changed, notes });
+        }
+    }
+    Err(outdated_error("the configuration kept changing during the commit").into())
+}
+
+fn ensure_same_plan(
+    access: &mut dyn Access,
+    change: &ChangeRequest,
+    evaluated: &EvaluatedChange,
+    preview: &Mark,
+) -> Result<(), CommitRejection> {
+    let plan = Plan::new(access, change, evaluated)?;
+    if plan.mark.digest == preview.digest {
+        return Ok(());
+    }
+    ensure_preview_current(&preview.version, &evaluated.old)?;
+    Err(CommitRejection::Otherwise(Box::new(plan)))
 }
 
 /// Asks the daemon to perform an action, such as a restart or fencing. Unlike a configuration
@@ -140,11 +161,7 @@ fn perform_action(
     }
     if let Some(preview) = &options.shown {
         let evaluated = change.evaluate(access, old)?;
-        let predicted = forecast_change(access, &evaluated)?;
-        if predicted.digest() != preview.digest {
-            let plan = Plan::new(change, evaluated, &predicted);
-            return Err(CommitRejection::Otherwise(Box::new(plan)));
-        }
+        ensure_same_plan(access, change, &evaluated, preview)?;
     }
     Ok(perform_without_preview(access, change)?)
 }
@@ -172,6 +189,8 @@ pub fn perform_without_preview(
         | ChangeRequest::AddService { .. }
         | ChangeRequest::Edit(_)
         | ChangeRequest::Delete { .. }
+        | ChangeRequest::Based { .. }
+        | ChangeRequest::Undo { .. }
         | ChangeRequest::Rollback { .. } => {
             let command = change.command_line();
             let text = format!("`{command}` is not an action on a resource or node");
@@ -184,76 +203,43 @@ pub fn perform_without_preview(
     })
 }
 
-/// Result of an attempt to write a previewed change.
-#[derive(Debug)]
-pub enum WriteAttempt {
-    /// The change was written.
-    Written,
-    /// The change was not written, because its effect differs from the preview. Holds the new
-    /// forecast.
-    Otherwise(Box<Forecast>),
-}
-
-/// Writes the new configuration if its forecast still matches the previewed `digest`.
+/// Changes the CIB `old` into `new`, with a rollback after `within_s` seconds if that is given. Returns false, and
+/// writes nothing, if the configuration is no longer that of `old`.
 ///
 /// # Errors
-/// Fails if the configuration has changed in the meantime, or if the write is rejected.
-pub fn write_if_preview_matches(
-    access: &mut dyn Access,
-    old: &Element,
-    new: &Element,
-    quorum: Option<bool>,
-    digest: &str,
-    within_s: Option<u64>,
-) -> Result<WriteAttempt, Failure> {
-    let base_version = config_version(&Cib::new(old.clone()));
-    for _ in 0..MAX_ATTEMPTS {
-        let now = access.cib()?;
-        ensure_preview_current(&base_version, &now)?;
-        let (old, new) = rebase_on_latest(&now, new);
-        let recomputed = forecast_steps(&old, std::slice::from_ref(&new), quorum)?;
-        if recomputed.digest() != digest {
-            return Ok(WriteAttempt::Otherwise(Box::new(recomputed)));
-        }
-        match write(access, versioned_patch(&old, &new), within_s) {
-            Ok(()) => return Ok(WriteAttempt::Written),
-            // A status update raced with the write; retry.
-            Err(_) if access.cib()?.version() != now.version() => {}
-            Err(failure) => return Err(failure),
-        }
-    }
-    Err(outdated_error(
-        "the cluster status kept changing during the commit",
-    ))
-}
-
-/// Writes the change without a preview. As scripts expect, the write succeeds even if unrelated
-/// parts of the CIB have changed in the meantime.
-pub fn write_without_preview(
+/// Fails if the write is rejected.
+pub fn write_if_unchanged(
     access: &mut dyn Access,
     old: &Element,
     new: &Element,
     within_s: Option<u64>,
 ) -> Result<bool, Failure> {
-    if within_s.is_none() {
-        return access.apply_patch(old, new);
+    if !access.live() && within_s.is_none() {
+        return access.apply_patch(old, new).map(|_| true);
     }
-    let patch = patch::diff(old, new).without_versions();
-    let command = Command::new(Op::Patch, Target::Whole, Some(patch.to_element()));
-    write(access, command, within_s)?;
-    Ok(true)
-}
-
-fn write(
-    access: &mut dyn Access,
-    mut command: Command,
-    within_s: Option<u64>,
-) -> Result<(), Failure> {
+    let mut command = conditional_patch(old, new);
     "crm".clone_into(&mut command.origin.client);
-    match within_s {
+    let written = match within_s {
         None => access.write(command).map(drop),
         Some(within_s) => access.try_out(command, within_s),
+    };
+    let version = config_version(&Cib::new(old.clone()));
+    match written {
+        Err(failure)
+            if failure.exit == CrmExit::NO_SUCH && config_version(&access.cib()?) != version =>
+        {
+            Ok(false)
+        }
+        result => result.map(|()| true),
     }
+}
+
+/// Returns the error for a change that would take values from other changes.
+pub fn conflict_error(conflicts: &[String]) -> Failure {
+    Failure::new(
+        CrmExit::UNSAFE,
+        format!("nothing was changed: {}", conflicts.join(". ")),
+    )
 }
 
 /// Returns the error for a commit that was rejected as outdated.
@@ -273,37 +259,30 @@ fn ensure_preview_current(previewed: &str, now: &Cib) -> Result<(), Failure> {
     )))
 }
 
-/// Returns the latest CIB, and a copy of it with the new configuration.
-fn rebase_on_latest(now: &Cib, new: &Element) -> (Element, Element) {
-    let old = now.root().clone();
-    let mut changed = old.clone();
-    if let Some(configuration) = new.child("configuration") {
-        *changed.child_or_new("configuration") = configuration.clone();
+/// Ends the wait for the confirmation of a change that has been undone.
+pub fn release_undone(access: &mut dyn Access, number: u64) {
+    let status = crate::ops::cluster::cluster_status(access);
+    if status.is_ok_and(|it| it.trial.is_some_and(|it| it.number == number)) {
+        // If this fails, the timer finds nothing to undo.
+        let _ = resolve_unconfirmed_change(access, true, "");
     }
-    (old, changed)
 }
 
-/// Builds a patch that applies only to the version of `old`.
-fn versioned_patch(old: &Element, new: &Element) -> Command {
-    let mut patch = patch::diff(old, new);
-    if let Some(target) = &mut patch.target {
-        target.epoch += 1;
-        target.num_updates = 0;
-    }
-    Command::new(Op::Patch, Target::Whole, Some(patch.to_element()))
-}
-
-/// Confirms or rolls back the unconfirmed change.
+/// Confirms or rolls back the unconfirmed change. Returns the later values that a rollback has kept.
 ///
 /// # Errors
-/// Fails if no change is awaiting confirmation.
+/// Fails if no change is awaiting confirmation, and with `CrmExit::UNSAFE` if later changes depend on one that is to be
+/// rolled back.
 pub fn resolve_unconfirmed_change(
     access: &mut dyn Access,
     keep: bool,
     comment: &str,
-) -> Result<(), Failure> {
+) -> Result<Vec<String>, Failure> {
     let comment = comment.to_owned();
-    access
-        .ask(AdminRequest::EndTrial { keep, comment })
-        .map(drop)
+    Ok(
+        match access.ask(AdminRequest::EndTrial { keep, comment })? {
+            AdminResponse::Text(notes) => notes.lines().map(str::to_owned).collect(),
+            _ => Vec::new(),
+        },
+    )
 }

@@ -1,16 +1,17 @@
 //! Evaluates a change on a private copy of the CIB.
 
-use std::collections::BTreeSet;
-
 use crate::{
     access::Access,
     analysis::validate::{self, ValidationFinding},
-    cib::{Cib, upgrade},
+    cib::{
+        Cib,
+        edit::{ConfigEdit, Resolution, configuration_of, with_configuration},
+        upgrade,
+    },
     clock,
     failure::Failure,
     ops::{
         cluster::cluster_status,
-        config_history::{configuration_after, fetch_entry, restore_configuration},
         configuration::ConfigSession,
         facts::facts_of,
         load::{InputFormat, LoadInput, load},
@@ -18,6 +19,7 @@ use crate::{
         node,
         restart::SavedTargetRoles,
     },
+    policy::facts::NodeKind,
     rpc::ClusterStatus,
     simulate::WorkingCib,
     terms::CrmExit,
@@ -29,6 +31,7 @@ use super::{
     fencing::{manual_confirmation_warning, why_confirmation_unneeded, why_unfenceable},
     form::delete_object,
     request::{ChangeRequest, NodeOperation, ResourceOperation},
+    reversal::{roll_back, undo},
     service::{require_ready_nodes, without_service},
 };
 
@@ -43,6 +46,8 @@ pub(super) struct EvaluatedChange {
     pub(super) steps: Vec<Element>,
     /// Notes for the user.
     pub(super) notes: Vec<String>,
+    /// What the change takes from other changes. It needs the user's consent.
+    pub(super) conflicts: Vec<String>,
 }
 
 impl EvaluatedChange {
@@ -80,7 +85,7 @@ impl ChangeRequest {
         access: &mut dyn Access,
         old: Cib,
     ) -> Result<EvaluatedChange, Failure> {
-        let mut notes = Vec::new();
+        let (mut notes, mut conflicts) = (Vec::new(), Vec::new());
         let steps = match self {
             Self::Batch(all) => {
                 let mut cib = old.clone();
@@ -88,6 +93,7 @@ impl ChangeRequest {
                     let evaluated = change.evaluate(access, cib)?;
                     cib = Cib::new(evaluated.final_cib().clone());
                     notes.extend(evaluated.notes);
+                    conflicts.extend(evaluated.conflicts);
                 }
                 vec![cib.into_root()]
             }
@@ -135,11 +141,22 @@ impl ChangeRequest {
                     .stop(&mut stopped)?;
                 vec![stopped.0.into_root(), new]
             }
-            Self::Rollback { number } => {
-                let earlier = configuration_after(&fetch_entry(access, *number)?)?;
+            Self::Rollback { number } | Self::Undo { number } => {
                 let mut session = ConfigSession::new(old.clone());
-                restore_configuration(&mut session, earlier, &BTreeSet::new());
+                let reversal = match self {
+                    Self::Undo { .. } => undo(access, &mut session, *number)?,
+                    _ => roll_back(access, &mut session, *number)?,
+                };
+                (notes, conflicts) = (reversal.notes, reversal.conflicts);
                 vec![validate_session(&session, &mut notes)?]
+            }
+            Self::Based { base, change } => {
+                let base = with_configuration(old.root(), base.clone());
+                let own = change.evaluate(access, Cib::new(base.clone()))?;
+                let new;
+                (new, conflicts) = rebase(&ConfigEdit::between(&base, own.final_cib()), old.root());
+                notes = own.notes;
+                vec![new]
             }
             Self::Resource { id, operation } => {
                 let mut copy = InMemoryCib(old.clone());
@@ -162,13 +179,7 @@ impl ChangeRequest {
                 let mut copy = InMemoryCib(old.clone());
                 node::ensure_node_exists(&mut copy, name)?;
                 match operation {
-                    NodeOperation::Fence => {
-                        // The `terminate` attribute makes the policy engine schedule the requested
-                        // fencing.
-                        node::set_transient(&mut copy, name, "terminate", Some("true"))?;
-                        notes.extend(why_unfenceable(&old, name));
-                        vec![copy.0.into_root()]
-                    }
+                    NodeOperation::Fence => vec![with_node_fenced(copy, name, &mut notes)?],
                     NodeOperation::Confirm => {
                         let status = match access.live() {
                             true => Some(cluster_status(access)?),
@@ -188,8 +199,42 @@ impl ChangeRequest {
                 }
             }
         };
-        Ok(EvaluatedChange { old, steps, notes })
+        Ok(EvaluatedChange {
+            old,
+            steps,
+            notes,
+            conflicts,
+        })
     }
+}
+
+/// Returns the current CIB with an edit, and what the edit overwrites there.
+pub fn rebase(edit: &ConfigEdit, current: &Element) -> (Element, Vec<String>) {
+    let merged = edit.merge(&configuration_of(current), Resolution::Overwrite);
+    let conflicts = merged.conflicts.iter().map(ToString::to_string).collect();
+    (with_configuration(current, merged.configuration), conflicts)
+}
+
+/// Returns the CIB after a requested fencing, which maintenance does not prevent.
+fn with_node_fenced(
+    mut copy: InMemoryCib,
+    name: &str,
+    notes: &mut Vec<String>,
+) -> Result<Element, Failure> {
+    if let Some(why) = why_unfenceable(&copy.0, name) {
+        notes.push(why);
+        return Ok(copy.0.into_root());
+    }
+    let facts = facts_of(&copy.0);
+    if facts
+        .node_by_name(name)
+        .is_some_and(|it| facts.node_kind(it) == NodeKind::Cluster)
+    {
+        return with_node_off(&copy.0, name);
+    }
+    // The policy engine knows what else the fencing of a remote node takes.
+    node::set_transient(&mut copy, name, "terminate", Some("true"))?;
+    Ok(copy.0.into_root())
 }
 
 /// Returns the CIB after an operator has confirmed that this node is off.
@@ -207,6 +252,10 @@ fn with_node_confirmed_off(
         return Ok(old.root().clone());
     }
     notes.push(manual_confirmation_warning(name));
+    with_node_off(old, name)
+}
+
+fn with_node_off(old: &Cib, name: &str) -> Result<Element, Failure> {
     let mut working_cib = WorkingCib::new(old.root(), clock::wall_s());
     working_cib
         .take_down(name, None)

@@ -11,26 +11,29 @@ mod dry_run;
 mod fencing;
 pub mod form;
 pub mod harm;
-mod move_check;
+mod obstacles;
 mod plan;
 mod request;
+pub mod reversal;
 pub mod risks;
 mod service;
 
 pub use crate::ops::load::{InputFormat, LoadMode};
 pub use commit::perform_without_preview;
 pub use commit::{
-    CommitOptions, CommitOutcome, CommitRejection, WriteAttempt, commit, commit_with_check,
-    outdated_error, resolve_unconfirmed_change, write_if_preview_matches, write_without_preview,
+    CommitOptions, CommitOutcome, CommitRejection, MAX_ATTEMPTS, commit, commit_with_check,
+    conflict_error, outdated_error, release_undone, resolve_unconfirmed_change, write_if_unchanged,
 };
 pub use copy::InMemoryCib;
+pub use dry_run::rebase;
 pub use fencing::{
     is_two_node_mode, manual_confirmation_warning, missing_fence_device_warning,
     why_confirmation_unneeded,
 };
-pub use move_check::why_move_fails;
+pub use obstacles::why_move_fails;
 pub use plan::{
-    Interrupted, Mark, Plan, config_version, forecast_steps, plan, plan_with_check, query_quorum,
+    GuardRail, Interrupted, Mark, Plan, config_version, configuration_diff, digest, forecast_steps,
+    plan, plan_with_check, query_quorum,
 };
 pub use request::{ChangeRequest, MoveLifetime, NodeOperation, ResourceOperation};
 pub use service::{NewService, await_service, remove_service};

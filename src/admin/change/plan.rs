@@ -6,11 +6,15 @@ use serde::{Deserialize, Serialize};
 use crate::masking::masker_for;
 use crate::{
     access::Access,
-    analysis::forecast::{self, ChangeWarning, Forecast, ForecastObject, Interruption},
+    analysis::forecast::{
+        self, ChangeWarning, Forecast, ForecastObject, Interruption, PlacementMap,
+    },
+    analysis::quorum::VoterAvailability,
     cib::{Cib, Version},
     clock,
     failure::Failure,
-    ops::cluster::cluster_status,
+    language::secret::CHANGED_MASK,
+    ops::{cluster::cluster_status, facts::facts_of},
     policy::Input,
     show::changes::masked_diff,
     terms::CrmExit,
@@ -19,9 +23,9 @@ use crate::{
 
 use super::{
     dry_run::EvaluatedChange,
-    fencing::missing_fence_device_warning,
-    move_check::why_move_fails,
-    request::{ChangeRequest, ResourceOperation},
+    fencing::{is_two_node_mode, missing_fence_device_warning},
+    obstacles::why_ineffective,
+    request::{ChangeRequest, NodeOperation},
     risks::{DeviceCheck, try_on_nodes},
 };
 
@@ -31,7 +35,7 @@ use super::{
 pub struct Mark {
     /// Configuration version that the plan was computed for: `ADMIN_EPOCH.EPOCH`.
     pub version: String,
-    /// Digest of the planned actions and warnings.
+    /// Digest of the change, of what happens only because of it, and of its warnings.
     pub digest: String,
 }
 
@@ -63,9 +67,15 @@ pub struct Plan {
     pub settles: bool,
     /// Number of actions that are due even without the change.
     pub due_anyway: usize,
-    /// Why a move would not bring the resource to the requested node. It is also among the notes.
+    /// Why the action would not have the requested effect. It is also among the notes.
     #[serde(skip)]
-    pub move_obstacle: Option<String>,
+    pub obstacle: Option<String>,
+    /// Where each resource runs afterwards.
+    #[serde(skip)]
+    pub placement: PlacementMap,
+    /// For a standby, whether the node can then be powered off without any effect on services.
+    #[serde(skip)]
+    pub may_power_off: bool,
 }
 
 /// Temporary or permanent downtime of a service.
@@ -113,6 +123,16 @@ impl From<&Interruption> for Interrupted {
     }
 }
 
+impl GuardRail {
+    /// Returns the warning for a conflict with another change.
+    pub fn conflict(text: String) -> Self {
+        Self {
+            kind: "conflict",
+            text,
+        }
+    }
+}
+
 impl From<&ChangeWarning> for GuardRail {
     fn from(warning: &ChangeWarning) -> Self {
         Self {
@@ -128,23 +148,57 @@ impl Plan {
         self.diff.is_empty() && self.actions == 0
     }
 
+    /// Forecasts an evaluated change.
     pub(super) fn new(
+        access: &mut dyn Access,
         change: &ChangeRequest,
-        evaluated: EvaluatedChange,
-        predicted: &Forecast,
-    ) -> Self {
+        evaluated: &EvaluatedChange,
+    ) -> Result<Self, Failure> {
         let (old, new) = (evaluated.old.root(), evaluated.final_cib());
-        let part = |root: &Element| root.child("configuration").cloned();
-        let secrets = masker_for(old);
-        let diff = match (part(old), part(new)) {
-            (Some(old), Some(new)) if old != new => masked_diff(&secrets, &old, &new),
-            _ => String::new(),
+        let status = access.live().then(|| cluster_status(access)).transpose()?;
+        let voters = VoterAvailability::from_status(status.as_ref(), &facts_of(&evaluated.old));
+        let before = status.as_ref().map(|it| it.quorate);
+        let after = match change {
+            ChangeRequest::Node {
+                name,
+                operation: NodeOperation::Fence,
+            } if old != new => before
+                .map(|it| it && voters.quorate_without(std::slice::from_ref(name)) != Some(false)),
+            ChangeRequest::Node {
+                operation: NodeOperation::Confirm,
+                ..
+            } if is_two_node_mode(status.as_ref()) => Some(true),
+            _ => before,
         };
+        let predicted = forecast_between(old, &evaluated.steps, [before, after])?;
+        let obstacle = why_ineffective(change, &predicted, after);
+        let (mut may_power_off, mut quorum_note) = (false, None);
+        if let ChangeRequest::Node {
+            name,
+            operation: NodeOperation::Standby { .. },
+        } = change
+        {
+            let is_needed =
+                voters.quorate_after_shutdown(std::slice::from_ref(name)) == Some(false);
+            may_power_off = obstacle.is_none() && !is_needed;
+            quorum_note = is_needed
+                .then(|| format!("do not power {name} off: the cluster needs its vote for quorum"));
+        }
+        let diff = configuration_diff(old, new);
+        // The expiry of a move depends on when it is evaluated.
+        let identifying = if matches!(change, ChangeRequest::Resource { .. }) {
+            ""
+        } else {
+            &diff
+        };
+        let digest = digest(&predicted, old, identifying, &evaluated.conflicts);
+        let conflicts = evaluated.conflicts.iter().cloned().map(GuardRail::conflict);
         let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);
-        Self {
+        let notes = evaluated.notes.iter().cloned().chain(fencing_warning);
+        Ok(Self {
             mark: Mark {
                 version: config_version(&evaluated.old),
-                digest: predicted.digest(),
+                digest,
             },
             command: change.command_line(),
             diff,
@@ -156,13 +210,37 @@ impl Plan {
                 .iter()
                 .map(Interrupted::from)
                 .collect(),
-            guard_rails: predicted.rails.iter().map(GuardRail::from).collect(),
+            guard_rails: conflicts
+                .chain(predicted.rails.iter().map(GuardRail::from))
+                .collect(),
             settles: predicted.settles,
             due_anyway: predicted.due_anyway,
-            move_obstacle: None,
-            notes: evaluated.notes.into_iter().chain(fencing_warning).collect(),
-        }
+            notes: notes.chain(obstacle.clone()).chain(quorum_note).collect(),
+            obstacle,
+            placement: predicted.placement,
+            may_power_off,
+        })
     }
+}
+
+/// Returns the difference between the configurations of two CIBs, with secrets masked; empty if there is none.
+pub fn configuration_diff(old: &Element, new: &Element) -> String {
+    match (old.child("configuration"), new.child("configuration")) {
+        (Some(before), Some(after)) if before != after => {
+            masked_diff(&masker_for(old), before, after)
+        }
+        _ => String::new(),
+    }
+}
+
+/// Returns what identifies a plan. Other changes and pending actions alter it only if they alter what this change does.
+pub fn digest(predicted: &Forecast, old: &Element, diff: &str, conflicts: &[String]) -> String {
+    let lines = Vec::from_iter(diff.lines().filter(|it| it.starts_with(['+', '-'])));
+    // A mask does not show whether another user has changed the value again.
+    let is_blind = lines.iter().any(|it| it.contains(CHANGED_MASK)) || !conflicts.is_empty();
+    let version = is_blind.then(|| config_version(&Cib::new(old.clone())));
+    let identity = (lines, version, &predicted.objects, &predicted.own_effects);
+    crate::xml::digest::bytes(format!("{identity:?}").as_bytes())
 }
 
 /// Returns the part of the CIB version that configuration changes increment.
@@ -196,38 +274,16 @@ pub fn plan_with_check(
     let mut evaluated = change.evaluate(access, old)?;
     let notes = check(evaluated.old.root(), evaluated.final_cib())?;
     evaluated.notes.extend(notes);
-    let predicted = forecast_change(access, &evaluated)?;
-    let move_obstacle = match change {
-        ChangeRequest::Resource {
-            id,
-            operation: ResourceOperation::Move {
-                node: Some(node), ..
-            },
-        } => why_move_fails(evaluated.final_cib(), query_quorum(access)?, id, node),
-        _ => None,
-    };
+    let mut plan = Plan::new(access, change, &evaluated)?;
     let trial = try_on_nodes(
         access,
         evaluated.old.root(),
         evaluated.final_cib(),
         DeviceCheck::Parameters,
     );
-    let mut plan = Plan::new(change, evaluated, &predicted);
     plan.guard_rails.extend(trial.risks);
     plan.notes.extend(trial.unchecked);
-    plan.notes.extend(move_obstacle.clone());
-    Ok(Plan {
-        move_obstacle,
-        ..plan
-    })
-}
-
-pub(super) fn forecast_change(
-    access: &mut dyn Access,
-    evaluated: &EvaluatedChange,
-) -> Result<Forecast, Failure> {
-    let quorum = query_quorum(access)?;
-    forecast_steps(evaluated.old.root(), &evaluated.steps, quorum)
+    Ok(plan)
 }
 
 /// Whether the cluster has quorum; `None` for a CIB file.
@@ -244,10 +300,18 @@ pub fn forecast_steps(
     steps: &[Element],
     quorum: Option<bool>,
 ) -> Result<Forecast, Failure> {
+    forecast_between(old, steps, [quorum; 2])
+}
+
+fn forecast_between(
+    old: &Element,
+    steps: &[Element],
+    [before, after]: [Option<bool>; 2],
+) -> Result<Forecast, Failure> {
     let input = Input {
-        quorum,
+        quorum: before,
         ..clock::input_at(clock::wall_s())
     };
-    forecast::forecast(old, steps, &input)
+    forecast::forecast_with_quorum(old, steps, &input, after)
         .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))
 }

@@ -15,6 +15,7 @@ use crate::{
         restart::restart,
     },
     rpc::AdminRequest,
+    xml::Element,
 };
 
 /// A requested change.
@@ -40,6 +41,18 @@ pub enum ChangeRequest {
     Rollback {
         /// Number of that change.
         number: u64,
+    },
+    /// Take back one earlier change, and keep those made since.
+    Undo {
+        /// Number of that change.
+        number: u64,
+    },
+    /// A change that its author made to an earlier configuration, and that is merged into the current one.
+    Based {
+        /// The `<configuration>` that the author saw.
+        base: Element,
+        /// The change.
+        change: Box<ChangeRequest>,
     },
     /// An action on a resource.
     Resource {
@@ -167,8 +180,10 @@ impl ChangeRequest {
                 ResourceOperation::Move { .. } | ResourceOperation::Ban { .. }
             ),
             Self::Batch(changes) => changes.iter().any(Self::may_stop_by_mistake),
+            Self::Based { change, .. } => change.may_stop_by_mistake(),
             Self::Delete { .. }
             | Self::Rollback { .. }
+            | Self::Undo { .. }
             | Self::Node { .. }
             | Self::RemoveService { .. } => false,
         }
@@ -194,6 +209,8 @@ impl ChangeRequest {
             Self::RemoveService { name } => format!("crm service remove {name}"),
             Self::Delete { id } => format!("crm configure delete {id}"),
             Self::Rollback { number } => format!("crm cib rollback {number}"),
+            Self::Undo { number } => format!("crm undo {number}"),
+            Self::Based { change, .. } => change.command_line(),
             Self::Resource { id, operation } => {
                 format!("crm resource {}", operation.command_args(id))
             }
@@ -203,12 +220,14 @@ impl ChangeRequest {
 
     /// Whether the change is an action, such as a cleanup or fencing, rather than only a
     /// configuration write. Actions cannot be rolled back automatically.
-    pub(crate) fn is_daemon_action(&self) -> bool {
+    pub fn is_daemon_action(&self) -> bool {
         match self {
             Self::Text { .. }
             | Self::Edit(_)
             | Self::Delete { .. }
             | Self::Rollback { .. }
+            | Self::Undo { .. }
+            | Self::Based { .. }
             | Self::AddService { .. } => false,
             Self::RemoveService { .. } => true,
             Self::Batch(all) => all.iter().any(Self::is_daemon_action),

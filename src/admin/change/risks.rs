@@ -22,11 +22,13 @@ const MAX_FORECAST_SIZE: usize = 1_000;
 
 /// How thoroughly fence devices are checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DeviceCheck {
+pub enum DeviceCheck<'a> {
     /// The agent validates the parameters. They may be half typed.
     Parameters,
     /// The agent logs in to the device.
     Contact,
+    /// Like `Contact`, and this device is tested even if it is unchanged.
+    Test(&'a str),
 }
 
 /// The result of a trial.
@@ -109,9 +111,14 @@ pub fn try_on_nodes(
     access: &mut dyn Access,
     old: &Element,
     new: &Element,
-    devices: DeviceCheck,
+    devices: DeviceCheck<'_>,
 ) -> Trial {
-    let needs_trial = |it| differs(old, new, "resources") || !newly_tied(old, it).is_empty();
+    let device = match devices {
+        DeviceCheck::Test(id) => Some(id.to_owned()),
+        DeviceCheck::Parameters | DeviceCheck::Contact => None,
+    };
+    let needs_trial =
+        |it| device.is_some() || differs(old, new, "resources") || !newly_tied(old, it).is_empty();
     let Some(configuration) = new
         .child("configuration")
         .filter(|it| access.live() && needs_trial(*it))
@@ -120,7 +127,8 @@ pub fn try_on_nodes(
     };
     let request = ReadinessRequest::Validate {
         configuration: write::compact(configuration),
-        contacts_devices: devices == DeviceCheck::Contact,
+        contacts_devices: devices != DeviceCheck::Parameters,
+        device,
     };
     let response = readiness::request(access, request);
     let faults = response

@@ -1,5 +1,7 @@
 //! Tests on a small in-memory cluster that commits match their previews.
 
+mod users;
+
 use super::{copy::InMemoryCib, *};
 use crate::{
     access::Access,
@@ -212,6 +214,75 @@ fn plans_restart_fencing_and_manual_confirmation() {
     let unknown_node =
         plan(&mut cluster, &node("n7", NodeOperation::Online)).expect_err("no such node");
     assert_eq!(unknown_node.exit, CrmExit::NO_SUCH);
+}
+
+#[test]
+fn a_preview_says_what_maintenance_prevents() {
+    let mut cluster = cluster();
+    let from = runs_on(&mut cluster, "vip").expect("it runs");
+    let standby = node(
+        &from,
+        NodeOperation::Standby {
+            until_reboot: false,
+        },
+    );
+    assert!(plan(&mut cluster, &standby).unwrap().may_power_off);
+    commit(
+        &mut cluster,
+        &node(&from, NodeOperation::Maintenance),
+        &CommitOptions::default(),
+    )
+    .unwrap();
+    for change in [standby, resource_change("vip", ResourceOperation::Stop)] {
+        let preview = plan(&mut cluster, &change).unwrap();
+        assert!(
+            preview
+                .obstacle
+                .is_some_and(|it| it.contains("would keep running"))
+                && !preview.may_power_off
+        );
+    }
+}
+
+#[test]
+fn the_start_of_a_failed_resource_points_to_a_cleanup() {
+    let mut cluster = cluster();
+    for name in ["n1", "n2"] {
+        crate::ops::node::set_transient(
+            &mut cluster,
+            name,
+            "fail-count-db#start_0",
+            Some("INFINITY"),
+        )
+        .unwrap();
+    }
+    let preview = plan(
+        &mut cluster,
+        &resource_change("db", ResourceOperation::Start),
+    )
+    .unwrap();
+    assert!(
+        preview
+            .obstacle
+            .is_some_and(|it| it.contains("crm resource cleanup db"))
+    );
+}
+
+#[test]
+fn other_actions_and_changes_do_not_change_a_plan() {
+    let mut cluster = cluster();
+    let change = resource_change("vip", ResourceOperation::Stop);
+    let options = CommitOptions {
+        shown: Some(plan(&mut cluster, &change).unwrap().mark),
+        ..CommitOptions::default()
+    };
+    // The new resource's start is due from now on.
+    load(
+        &mut cluster,
+        "primitive other ocf:systole:Dummy\nlocation l other inf: n1\nrsc_defaults resource-stickiness=9",
+        LoadMode::Update,
+    );
+    assert!(commit(&mut cluster, &change, &options).unwrap().changed);
 }
 
 #[test]

@@ -150,13 +150,18 @@ pub(crate) fn add_move_constraint(
     })
 }
 
-/// Removes a resource's move and ban constraints for one node or all nodes.
+/// Removes the move and ban constraints of a resource and its members, for one node or all nodes.
 pub fn clear(access: &mut dyn Access, id: &str, node: Option<&str>) -> Result<bool, Failure> {
     edit(access, |root| {
-        object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
+        let (resource, _) = object::find_resource_element(root, id)
+            .ok_or_else(|| unknown_resource_error(root, id))?;
+        let parts = resource
+            .descendants()
+            .filter(|it| object::is_resource(it.tag()));
+        let ids: Vec<String> = parts.filter_map(Element::id).map(str::to_owned).collect();
         root.child_or_new("configuration")
             .child_or_new("constraints")
-            .retain_children(|child| !is_move_constraint(child, id, node));
+            .retain_children(|child| !ids.iter().any(|id| is_move_constraint(child, id, node)));
         Ok(())
     })
 }

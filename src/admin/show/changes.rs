@@ -99,13 +99,12 @@ pub fn masked_diff(secrets: &SecretMasker, old: &Element, new: &Element) -> Stri
     if old == new {
         return NO_DIFFERENCE.to_owned();
     }
-    let (old, new) = (masked_text(secrets, old), masked_text(secrets, new));
+    let new = Document::new(secrets.masked_after(old, new)).show(|_, _| true);
+    let old = masked_text(secrets, old);
     let diff = TextDiff::from_lines(&old, &new);
     let text = diff.unified_diff().context_radius(1).to_string();
     if text.is_empty() {
-        "the difference cannot be shown: it affects a secret value, or cannot be expressed in crm \
-         shell syntax (use --xml)"
-            .to_owned()
+        "the difference is only in ids or in the order of objects, which --xml shows".to_owned()
     } else {
         text
     }

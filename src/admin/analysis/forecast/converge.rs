@@ -1,13 +1,14 @@
 //! Simulates transitions on a copy of the CIB, one after another, until the cluster converges.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::durations::strip_instance_number;
 use crate::{
-    graph::ActionKind,
+    graph::{ActionKind, Task},
     ops::plan,
     policy::{Input, Outcome, facts::Facts, schedule},
     simulate::{self, KnownResources, WorkingCib},
-    terms::Role,
+    terms::{Role, Verb},
     xml::Element,
 };
 
@@ -56,6 +57,18 @@ impl SimulationRun {
             .flat_map(|graph| graph.actions())
             .filter(|action| action.kind != ActionKind::Pseudo)
             .count()
+    }
+
+    /// Returns the primitives of which an instance is stopped or demoted.
+    pub(super) fn stopped_resources(&self) -> BTreeSet<String> {
+        let actions = self
+            .rounds
+            .iter()
+            .flat_map(|round| round.outcome.graph.actions());
+        let stops =
+            actions.filter(|it| matches!(it.task, Task::Resource(Verb::Stop | Verb::Demote)));
+        let ids = stops.filter_map(|it| Some(strip_instance_number(it.rsc.as_ref()?.id.as_str())));
+        ids.map(str::to_owned).collect()
     }
 
     /// Continues the simulation with the configuration of another CIB.

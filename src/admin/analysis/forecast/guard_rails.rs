@@ -50,6 +50,8 @@ pub enum ChangeWarning {
         /// Reason for fencing.
         why: String,
     },
+    /// The remaining nodes have no quorum.
+    LosesQuorum,
     /// Fencing is disabled.
     FencingOff,
     /// Neither fencing nor quorum prevents two partitions from running the same resources.
@@ -92,6 +94,7 @@ impl ChangeWarning {
             ChangeWarning::DeletesRunning { .. } => "deletes-running",
             ChangeWarning::Fences { .. } => "fences",
             ChangeWarning::FailingStart(_) => "validation",
+            ChangeWarning::LosesQuorum => "loses-quorum",
             ChangeWarning::FencingOff => "fencing-off",
             ChangeWarning::SplitBrain { .. } => "split-brain",
             ChangeWarning::Maintenance => "maintenance",
@@ -135,6 +138,9 @@ impl fmt::Display for ChangeWarning {
             }
             ChangeWarning::Fences { node, why } if why.is_empty() => write!(f, "fences {node}"),
             ChangeWarning::Fences { node, why } => write!(f, "fences {node}: {why}"),
+            ChangeWarning::LosesQuorum => f.write_str(
+                "the other nodes lose quorum: they recover nothing, and apply no-quorum-policy until a voter returns",
+            ),
             ChangeWarning::FencingOff => f.write_str(
                 "turns fencing off: resources of a lost node are started elsewhere without proof \
                  that the node is dead",

@@ -27,14 +27,17 @@ pub use outage::Interruption;
 pub use single_point::{WorstCase, drill_each_node, single_node_scenarios, worst_cases};
 pub use text::{as_json, as_text};
 
+use std::collections::BTreeSet;
+
+use converge::SimulationRun;
 use durations::OperationDurations;
 use objects::changed_objects;
-use outage::interruptions;
+use outage::interruptions_after;
 
 use crate::{
-    policy::Input,
+    policy::{Input, facts::NodeKind},
     simulate,
-    xml::{Element, digest},
+    xml::Element,
 };
 
 /// Predicted effect of a configuration change.
@@ -54,15 +57,12 @@ pub struct Forecast {
     pub(crate) settles: bool,
     /// Number of actions that are due even without the change.
     pub(crate) due_anyway: usize,
-}
-
-impl Forecast {
-    /// Returns a digest of the actions and warnings, ignoring durations.
-    pub fn digest(&self) -> String {
-        let warnings = self.rails.iter().map(ToString::to_string);
-        let lines: Vec<String> = self.summary.iter().cloned().chain(warnings).collect();
-        digest::bytes(format!("{lines:?}{}", self.settles).as_bytes())
-    }
+    /// Where each resource runs in the end.
+    pub(crate) placement: PlacementMap,
+    /// The CIB in the end.
+    pub(crate) final_cib: Element,
+    /// What happens only because of the change, without durations. Actions that are due anyway do not alter it.
+    pub(crate) own_effects: Vec<String>,
 }
 
 /// Returns the managed services that the change from `old` to `new` leaves down, and the nodes that
@@ -95,36 +95,127 @@ pub(crate) fn outages_caused(
     Ok(found)
 }
 
+/// Describes an ordering cycle in a CIB without status, as it would show once a node is online.
+pub fn find_cycle(cib: &Element) -> Option<String> {
+    let mut working = simulate::WorkingCib::new(&without_fencing(cib), 0);
+    working.adds_nodes = true;
+    let nodes = cib
+        .descend(&["configuration", "nodes"])
+        .into_iter()
+        .flat_map(Element::children);
+    for name in nodes.filter_map(|it| it.get("uname")).chain(["any"]) {
+        working.set_membership(name, true, true).ok()?;
+    }
+    let input = Input {
+        quorum: Some(true),
+        ..Input::at(0)
+    };
+    let run = simulate_until_stable(working.cib(), &input)
+        .ok()
+        .filter(|it| !it.converged)?;
+    super::explain::describe_cycle(&run.last).map(str::to_owned)
+}
+
 /// Forecasts the effect of applying `steps` to `old`, letting the cluster converge after each step.
 pub fn forecast(
     old: &Element,
     steps: &[Element],
     input: &Input,
 ) -> Result<Forecast, simulate::Error> {
+    forecast_with_quorum(old, steps, input, input.quorum)
+}
+
+/// Like [`forecast`], for a change after which the cluster has this quorum.
+pub(crate) fn forecast_with_quorum(
+    old: &Element,
+    steps: &[Element],
+    input: &Input,
+    quorum: Option<bool>,
+) -> Result<Forecast, simulate::Error> {
     let (first, rest) = steps.split_first().unwrap_or((old, &[]));
     let new = rest.last().unwrap_or(first);
     let patch = crate::cib::patch::diff(old, new);
-    let (without, mut with) = (
-        simulate_until_stable(old, input)?,
-        simulate_until_stable(first, input)?,
-    );
+    let without = simulate_until_stable(old, input)?;
+    let input = &Input {
+        quorum,
+        ..input.clone()
+    };
+    let mut with = simulate_until_stable(first, input)?;
     for step in rest {
         with = with.continue_with(step, input)?;
     }
-    let durations = OperationDurations::from_cib(old);
-    let summary = with.rounds.iter().flat_map(|round| round.summary_lines());
+    let fenced = fenced_by_request(&without, &with);
+    let mut summary: Vec<String> = fenced
+        .iter()
+        .map(|it| format!("Fence (reboot) {it}"))
+        .collect();
+    summary.extend(with.rounds.iter().flat_map(|round| round.summary_lines()));
     let mut rails = guard_rails::new_warnings(&without, &with, new);
     rails.extend(failover::unfenceable_nodes(&without, &with, input));
     rails.extend(failover::lost_failovers(&without, &with, input));
+    if without.last.facts.quorate && quorum == Some(false) {
+        rails.retain(|it| {
+            !matches!(
+                it,
+                ChangeWarning::Nowhere { .. } | ChangeWarning::NonePromoted { .. }
+            )
+        });
+        rails.push(ChangeWarning::LosesQuorum);
+    }
+    rails.extend(fenced.iter().map(|node| ChangeWarning::Fences {
+        node: node.clone(),
+        why: "on request".into(),
+    }));
+    let durations = OperationDurations::from_cib(old);
+    let mut interruptions =
+        interruptions_after(&fenced, &without.standing, &with.rounds, &durations);
+    for it in &mut interruptions {
+        it.fencing |= fenced
+            .iter()
+            .any(|node| without.standing[&it.rsc].contains_key(node));
+    }
+    let mut own_effects = own_effects(&without, &with);
+    own_effects.extend(rails.iter().map(ToString::to_string));
     Ok(Forecast {
         objects: changed_objects(&patch, old, new),
-        summary: summary.collect(),
-        actions: with.action_count(),
-        interruptions: interruptions(&without.standing, &with.rounds, &durations),
+        summary,
+        actions: with.action_count() + fenced.len(),
+        interruptions,
         rails,
         settles: with.converged,
         due_anyway: without.action_count(),
+        own_effects,
+        placement: with.ends,
+        final_cib: with.cib,
     })
+}
+
+/// Returns the nodes that are online now, and off when the change takes effect.
+fn fenced_by_request(without: &SimulationRun, with: &SimulationRun) -> Vec<String> {
+    let [before, after] = [without, with].map(|it| &it.initial_outcome().facts);
+    let is_off = |name: &str| {
+        after.node_by_name(name).is_some_and(|at| {
+            let node = &after.nodes[at];
+            after.node_kind(at) == NodeKind::Cluster && !node.online && !node.unclean
+        })
+    };
+    let online = before
+        .nodes
+        .iter()
+        .filter(|it| it.online)
+        .map(|it| it.name.as_str());
+    online.filter(|it| is_off(it)).map(str::to_owned).collect()
+}
+
+/// Lists the resources that end up elsewhere with the change, and those that only it interrupts.
+fn own_effects(without: &SimulationRun, with: &SimulationRun) -> Vec<String> {
+    let (stopped_anyway, stopped) = (without.stopped_resources(), with.stopped_resources());
+    let all: BTreeSet<&String> = without.ends.keys().chain(with.ends.keys()).collect();
+    let effect = |rsc: &String| match with.ends.get(rsc) {
+        end if end != without.ends.get(rsc) => Some(format!("{rsc} {end:?}")),
+        _ => (stopped.contains(rsc) && !stopped_anyway.contains(rsc)).then(|| rsc.clone()),
+    };
+    all.into_iter().filter_map(effect).collect()
 }
 
 #[cfg(test)]

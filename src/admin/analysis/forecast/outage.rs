@@ -52,15 +52,6 @@ struct TimedEvent {
     known: bool,
 }
 
-/// Returns the downtime caused by these transitions.
-pub(crate) fn interruptions(
-    placement: &PlacementMap,
-    rounds: &[SimulatedTransition],
-    times: &OperationDurations,
-) -> Vec<Interruption> {
-    interruptions_after(&[], placement, rounds, times)
-}
-
 /// Returns the downtime caused by the loss of these nodes and the transitions that follow.
 pub(crate) fn interruptions_after(
     lost: &[String],

@@ -1,0 +1,100 @@
+//! Takes changes of the history back: one of them, or all since a given one.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    access::Access,
+    cib::edit::{ConfigEdit, Conflict, Resolution},
+    failure::Failure,
+    ops::{
+        agent_state,
+        config_history::{
+            configuration_after, fetch_entries, fetch_entry, restore_configuration, with_nodes_of,
+        },
+        configuration::ConfigSession,
+    },
+    rpc::AdminRequest,
+    show::changes::format_summary,
+    terms::CrmExit,
+};
+
+/// What the user must know about a reversal.
+#[derive(Debug, Default)]
+pub struct Reversal {
+    /// The later values that stay.
+    pub notes: Vec<String>,
+    /// The later changes that are lost. They need the user's consent.
+    pub conflicts: Vec<String>,
+}
+
+/// Returns the edit that takes a change back. It does not add or remove nodes.
+pub fn inverse_of(access: &mut dyn Access, number: u64) -> Result<ConfigEdit, Failure> {
+    let base = configuration_after(&fetch_entry(access, number)?)?;
+    if number < 2 {
+        return Err(Failure::new(
+            CrmExit::NO_SUCH,
+            "the creation of the cluster cannot be undone",
+        ));
+    }
+    let result = with_nodes_of(
+        configuration_after(&fetch_entry(access, number - 1)?)?,
+        &base,
+    );
+    Ok(ConfigEdit { base, result })
+}
+
+/// Takes one change back in the session.
+pub fn undo(
+    access: &mut dyn Access,
+    session: &mut ConfigSession,
+    number: u64,
+) -> Result<Reversal, Failure> {
+    let current = session.document.configuration();
+    let merged = inverse_of(access, number)?.merge(current, Resolution::Delete);
+    let reverted = agent_state::changed_keys(current, &merged.configuration);
+    if merged.configuration != *current {
+        restore_configuration(session, merged.configuration, &reverted);
+    }
+    let texts = |edit_wins| {
+        let found = merged
+            .conflicts
+            .iter()
+            .filter(|it| it.edit_wins == edit_wins);
+        found.map(Conflict::to_string).collect()
+    };
+    Ok(Reversal {
+        notes: texts(false),
+        conflicts: texts(true),
+    })
+}
+
+/// Gives the session the configuration after a change. If several users have made changes since, one of them is not the
+/// caller, and all these changes need consent.
+pub fn roll_back(
+    access: &mut dyn Access,
+    session: &mut ConfigSession,
+    number: u64,
+) -> Result<Reversal, Failure> {
+    let earlier = configuration_after(&fetch_entry(access, number)?)?;
+    restore_configuration(session, earlier, &BTreeSet::new());
+    let mut later = fetch_entries(access, AdminRequest::Log { last: usize::MAX })?;
+    later.retain(|it| it.number > number && !it.user.is_empty());
+    let has_several_authors = later.windows(2).any(|it| it[0].user != it[1].user);
+    let lost = later.iter().filter(|_| has_several_authors);
+    Ok(Reversal {
+        notes: Vec::new(),
+        conflicts: lost
+            .map(|it| format!("this takes back change {}", format_summary(it)))
+            .collect(),
+    })
+}
+
+/// Prefix of the comment that marks an undo in the history. The number of the change follows it. Stored comments are
+/// parsed later, so the prefix must not change.
+pub const UNDO_COMMENT_PREFIX: &str = "takes back change ";
+
+/// Returns the history comment of an undo.
+pub fn undo_comment(number: u64, reason: Option<&str>) -> String {
+    let reason = reason.map(|why| format!(": {why}")).unwrap_or_default();
+    format!("{UNDO_COMMENT_PREFIX}{number}{reason}")
+}
