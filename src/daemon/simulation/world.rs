@@ -572,3 +572,6 @@ impl World {
             }
     }
 }
+
+#[cfg(test)]
+mod previews;
