@@ -167,7 +167,7 @@ pub enum ShellLevel {
         #[command(subcommand)]
         command: Option<LazySubcommand<CibCommand>>,
     },
-    /// Roll back the last configuration change
+    /// Undo a configuration change
     Undo(UndoArgs),
     /// Replace the configuration with the contents of a file
     Apply(ApplyArgs),
@@ -213,9 +213,14 @@ pub enum ShellLevel {
         #[command(subcommand)]
         command: Option<LazySubcommand<SiteCommand>>,
     },
-    /// Check the configuration for errors
-    #[command(after_help = "Example:\n  crm verify")]
-    Verify,
+    /// Check the configuration, or a file, for errors
+    #[command(
+        after_help = "Examples:\n  crm verify\n  crm verify cluster.crm      needs no cluster"
+    )]
+    Verify {
+        /// A complete configuration in crm shell syntax or XML; - is standard input
+        file: Option<String>,
+    },
     /// Collect logs, configuration and state from all nodes in one archive
     #[command(
         after_help = "crm report -f TIME [-t TIME] [OPTIONS] [DEST]\n\nGive -f a time before the problem \

@@ -76,7 +76,8 @@ fn dispatch_level(shell: &mut Shell, level: ShellLevel) -> Result<(), Failure> {
         ShellLevel::Service {
             command: Some(LazySubcommand(command)),
         } => cmd::service::run(shell, command),
-        ShellLevel::Verify => cmd::configure::run(shell, ConfigureCommand::Verify),
+        ShellLevel::Verify { file: Some(file) } => cmd::configure::load::verify(shell, &file),
+        ShellLevel::Verify { file: None } => cmd::configure::run(shell, ConfigureCommand::Verify),
         ShellLevel::Report(passed) => report(shell, &passed.words),
         ShellLevel::Assist(words) => {
             cmd::unsupported::reject_command(shell, "assist", &words.words)

@@ -43,6 +43,8 @@ pub struct Shell {
     pub deferred: bool,
     /// The configuration being edited, loaded on first use.
     pub session: Option<ConfigSession>,
+    /// The secrets that the current command stores with its commit.
+    pub secrets: Vec<crate::process::secrets::Secret>,
     /// The name of the shadow CIB in use instead of the cluster, if any.
     pub copy: Option<String>,
     /// The filters for `crm history`.
@@ -66,6 +68,7 @@ impl Shell {
             comment: None,
             deferred: false,
             session: None,
+            secrets: Vec::new(),
             copy: None,
             past: HistoryFilter::default(),
         }

@@ -248,15 +248,13 @@ fn change_is_previewed_and_rejected_if_unsafe() {
     );
     assert!(node.ok("crm resource status d").contains("running on: n1"));
 
-    // Another client changes the configuration first.
+    // The preview did not show the deletion of a resource that another client adds meanwhile.
     let mut asked = node.ask(&format!("{apply} --ask"));
     asked.wait_for("Apply this change?");
     node.ok("crm -w configure primitive f ocf:systole:Dummy");
     let (code, told) = asked.answer("y\n");
-    assert!(
-        code == 103 && told.contains("nothing was changed"),
-        "{code} {told}"
-    );
+    assert!(code == 0 && told.contains("+e"), "{code} {told}");
+    node.ok("crm configure show e f");
 
     // In a script, `commit` takes the same options and does not prompt.
     let script = node.dir.path().join("script.crm");

@@ -15,6 +15,7 @@ mod backup;
 mod bounded_input;
 mod clients;
 mod compatibility;
+mod concurrent_changes;
 mod config_entry_points;
 mod crm_live;
 mod crm_operate;

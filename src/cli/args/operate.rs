@@ -17,9 +17,12 @@ pub struct CommitArgs {
     /// Ask for confirmation even without a terminal (reads the answer from standard input)
     #[arg(long, conflicts_with = "yes")]
     pub ask: bool,
-    /// Only show the planned actions
+    /// Only show the planned actions, and the old and new values
     #[arg(short = 'n', long)]
     pub dry_run: bool,
+    /// With --dry-run, exit with 104 if something would change
+    #[arg(long, requires = "dry_run")]
+    pub exit_code: bool,
     /// Reject the change if it is risky, e.g. if it stops a service or fences a node
     #[arg(long)]
     pub safe: bool,
@@ -51,10 +54,12 @@ pub struct ConfirmFencingArgs {
 #[command(
     after_help = "Run it again to roll back the next older change.\nNode membership and the state written by \
      agents and fence handlers are not rolled back.\nThe command first shows the planned actions; \
-     on a terminal, it asks for confirmation.\n\nExamples:\n  crm undo\n  crm undo --dry-run\n  \
+     on a terminal, it asks for confirmation.\n\nExamples:\n  crm undo\n  crm undo 17 --dry-run\n  \
      crm cib log                 lists all changes; crm cib rollback returns to any of them"
 )]
 pub struct UndoArgs {
+    /// The change to undo, as shown by crm cib log; later changes stay (default: the last one)
+    pub number: Option<u64>,
     /// Commit options
     #[command(flatten)]
     pub how: CommitArgs,
@@ -74,6 +79,9 @@ pub struct ApplyArgs {
     /// The file; - is standard input
     #[arg(short, long)]
     pub file: String,
+    /// Store a parameter as a secret, with the content of this file; - is standard input
+    #[arg(long, value_name = "RESOURCE.PARAMETER=FILE")]
+    pub secret: Vec<String>,
     /// Commit options
     #[command(flatten)]
     pub how: CommitArgs,

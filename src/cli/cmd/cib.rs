@@ -1,19 +1,16 @@
 //! `crm cib`: the configuration history, which every node stores, and rollback.
 
-use std::collections::BTreeSet;
-
 use crate::{
-    args::{CibCommand, CommitArgs},
+    args::CibCommand,
     cib,
     failure::Failure,
     language::SecretMasker,
-    ops::config_history::{configuration_after, fetch_entries, fetch_entry, restore_configuration},
+    ops::config_history::{configuration_after, fetch_entries, fetch_entry},
     raft::HistoryEntry,
     reports::changes::ChangeReport,
     rpc::AdminRequest,
     shell::Shell,
     show::changes::{NO_DIFFERENCE, line, masked_diff, masked_text},
-    terms::CrmExit,
     xml::{Element, Limits, parse, write},
 };
 
@@ -52,44 +49,9 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
         CibCommand::Delete { names } => shadow::delete(shell, &names),
         CibCommand::List => shadow::list(shell),
         CibCommand::Import { input, name } => shadow::import(shell, &input, name.as_deref()),
-        CibCommand::Rollback { number, how } => {
-            let entry = fetch_entry(&mut *shell.access, number)?;
-            let previous = configuration_after(&entry)?;
-            if !how.yes {
-                let session = shell.session()?;
-                let current = session.document.configuration();
-                session.omitted = crate::ops::deletions::deleted_resources(current, &previous);
-            }
-            let default_comment = || format!("rolled back to change {number}");
-            let comment = shell.comment.clone().unwrap_or_else(default_comment);
-            revert_to(shell, previous, &BTreeSet::new(), &comment, &how)
-        }
+        CibCommand::Rollback { number, how } => super::undo::roll_back(shell, number, &how),
         CibCommand::Undo(undo) => super::undo::run(shell, &undo),
     }
-}
-
-/// Restores an earlier configuration, but keeps the current nodes. Values that agents wrote into
-/// the configuration are also kept, except those whose keys are in `reverted`.
-pub(super) fn revert_to(
-    shell: &mut Shell,
-    previous: Element,
-    reverted: &BTreeSet<String>,
-    comment: &str,
-    options: &CommitArgs,
-) -> Result<(), Failure> {
-    let session = shell.session()?;
-    if session.is_changed() {
-        return Err(
-            Failure::new(CrmExit::EXISTS, "there are uncommitted changes")
-                .with_hint("run crm configure commit, or crm configure refresh to discard them"),
-        );
-    }
-    restore_configuration(session, previous, reverted);
-    shell.access.comment_on(comment);
-    let result = super::commit::commit(shell, options, false);
-    // After a dry run or a rejection, the rollback must not stay pending for the next commit.
-    shell.session = None;
-    result
 }
 
 fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {

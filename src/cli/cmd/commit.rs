@@ -2,6 +2,9 @@
 //! change from the live status. The shell shows that effect, prompts an interactive user, and
 //! writes the change only if the effect is still the same.
 
+mod preview;
+
+use super::secret;
 use crate::{
     analysis::{
         forecast,
@@ -11,20 +14,21 @@ use crate::{
     },
     args::CommitArgs,
     change::{
-        self, WriteAttempt, config_version, forecast_steps, harm, missing_fence_device_warning,
-        outdated_error, query_quorum,
+        self, MAX_ATTEMPTS, conflict_error, harm, missing_fence_device_warning, outdated_error,
+        rebase,
         risks::{self, DeviceCheck, Trial},
-        write_if_preview_matches,
+        write_if_unchanged,
     },
-    cib::{Cib, patch, upgrade},
+    cib::{edit::ConfigEdit, patch, upgrade},
     clock,
     failure::Failure,
     language::Document,
-    ops::{configuration::ConfigSession, deletions, safeguards},
+    ops::{configuration::ConfigSession, deletions},
     shell::Shell,
     terms::{CrmExit, DateTime, span},
     xml::Element,
 };
+use preview::Preview;
 
 const FORCE_HINT: &str = "if that is intended, run crm with --force";
 
@@ -45,6 +49,10 @@ fn commit_session(
     let is_import = session.has_import;
     // Convert legacy syntax, so that `ms` creates a promotable clone in the current schema.
     let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
+    let (old, new) = match shell.deferred && shell.access.live() {
+        true => merge_into_current(shell, &old, &new, options, force)?,
+        false => (old, new),
+    };
     let result = report_findings(shell, validate::validate_load(&old, &new, is_import), force)
         .and_then(|()| protect_omitted(shell, &old, &new, options, force))
         .and_then(|()| match needs_preview(shell, options) {
@@ -72,6 +80,39 @@ fn commit_session(
             }
             Err(failure)
         }
+    }
+}
+
+/// Returns the current CIB, and that CIB with the change from `old` to `new`.
+fn merge_into_current(
+    shell: &mut Shell,
+    old: &Element,
+    new: &Element,
+    options: &CommitArgs,
+    force: bool,
+) -> Result<(Element, Element), Failure> {
+    let current = shell.cib()?.into_root();
+    let (merged, conflicts) = rebase(&ConfigEdit::between(old, new), &current);
+    let hint = "to overwrite the other change, run crm with --force; crm configure refresh discards a session's changes";
+    accept_conflicts(shell, &conflicts, options, force).map_err(|it| it.with_hint(hint))?;
+    Ok((current, merged))
+}
+
+/// Names what a change takes from other changes, and fails unless the user confirms or forces that.
+pub(super) fn accept_conflicts(
+    shell: &mut Shell,
+    conflicts: &[String],
+    options: &CommitArgs,
+    force: bool,
+) -> Result<(), Failure> {
+    let is_accepted = conflicts.is_empty() || force || shell.force || options.dry_run;
+    if !is_accepted && !should_prompt(shell, options) {
+        return Err(conflict_error(conflicts));
+    }
+    conflicts.iter().for_each(|it| shell.warn(it));
+    match is_accepted || shell.confirm("Continue?")? {
+        true => Ok(()),
+        false => Err(Failure::new(CrmExit::ERROR, "nothing was changed")),
     }
 }
 
@@ -118,7 +159,8 @@ pub(super) fn finish_edit(
         || options.dry_run
         || options.safe
         || options.json
-        || options.confirm_within.is_some();
+        || options.confirm_within.is_some()
+        || !shell.secrets.is_empty();
     if shell.deferred && !has_options {
         return Ok(None);
     }
@@ -127,7 +169,13 @@ pub(super) fn finish_edit(
         let session = shell.session()?;
         let new = session.changed();
         let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
-        changes = Some(forecast::describe_changes(session.base.root(), &new));
+        let mut names = forecast::describe_changes(session.base.root(), &new);
+        names.extend(
+            secret::pending_names(shell)
+                .iter()
+                .map(|it| format!("~{it}")),
+        );
+        changes = Some(names);
     }
     let result = commit(shell, options, false);
     if (options.dry_run || result.is_err())
@@ -186,7 +234,7 @@ pub(super) fn report_mistakes(
     if !shell.access.live() {
         return Ok(());
     }
-    let trial = risks::try_on_nodes(&mut *shell.access, old, new, DeviceCheck::Parameters);
+    let trial = secret::try_with_pending(shell, old, new, DeviceCheck::Parameters)?;
     let mut mistakes = risks::probable_mistakes(&trial, old, new);
     let asks = may_ask && shell.person && !shell.force;
     match refuse_harm(shell, old, new, &trial, force) {
@@ -267,18 +315,16 @@ fn preview_and_write(
     options: &CommitArgs,
     force: bool,
 ) -> Result<bool, Failure> {
-    let (should_prompt, needs_preview) =
-        (should_prompt(shell, options), needs_preview(shell, options));
-    if patch::diff(old, new).without_versions().changes.is_empty() {
-        if needs_preview && !options.json {
+    let should_prompt = should_prompt(shell, options);
+    let is_changed = !patch::diff(old, new).changes.is_empty() || !shell.secrets.is_empty();
+    if !is_changed && !options.json {
+        if needs_preview(shell, options) {
             shell.print_line("no changes to commit")?;
-        } else if options.json {
-            shell.print_line("{}")?;
         }
         return Ok(false);
     }
-    if !needs_preview {
-        return write_without_preview(shell, old, new, options);
+    if !needs_preview(shell, options) {
+        return write(shell, old, new, options, force, None);
     }
     match shell.access.deciding() {
         // A user whose ACLs hide part of the CIB gets no preview, but may still change the
@@ -288,43 +334,15 @@ fn preview_and_write(
         {
             shell.show(&format!("The effect can't be previewed: {}", error.message))?;
             require_confirmation(shell)?;
-            return write_without_preview(shell, old, new, options);
+            return write(shell, old, new, options, force, None);
         }
         result => drop(result?),
     }
-    let quorum = query_quorum(&mut *shell.access)?;
-    let mut preview = forecast_steps(old, std::slice::from_ref(new), quorum)?;
-    let removed = match (old.child("configuration"), new.child("configuration")) {
-        (Some(old), Some(new)) => safeguards::removed_safeguards(old, new, clock::wall_s()),
-        _ => Vec::new(),
-    };
-    let trial = risks::try_on_nodes(&mut *shell.access, old, new, DeviceCheck::Contact);
+    let preview = Preview::new(shell, old, new)?;
+    let trial = secret::try_with_pending(shell, old, new, DeviceCheck::Contact)?;
     trial.unchecked.iter().for_each(|it| shell.warn(it));
-    if options.json {
-        let mut report = forecast::as_json(&preview);
-        if let Some(risks) = report["guard_rails"].as_array_mut() {
-            let risk_json = |text| serde_json::json!({ "kind": "removes-safeguard", "text": text });
-            risks.extend(removed.iter().map(risk_json));
-            risks.extend(trial.risks.iter().map(|it| serde_json::json!(it)));
-        }
-        // Another client can use the version and digest to commit this change only if its effect is
-        // still the same.
-        report["version"] = config_version(&Cib::new(old.clone())).into();
-        report["digest"] = preview.digest().into();
-        shell.print_line(&format!("{report:#}"))?;
-    } else {
-        let mut text = forecast::as_text(&preview);
-        if preview.rails.is_empty() && !trial.risks.is_empty() {
-            text.push_str("Warnings:\n");
-        }
-        text.extend(trial.risks.iter().map(|it| format!("  ! {}\n", it.text)));
-        shell.show(&text)?;
-    }
-    let risks = preview.rails.iter().map(ToString::to_string);
-    let risks: Vec<String> = risks
-        .chain(removed)
-        .chain(trial.risks.iter().map(|it| it.text.clone()))
-        .collect();
+    preview.print(shell, &trial, options)?;
+    let risks = preview.risks(&trial);
     if options.safe && !risks.is_empty() {
         return Err(Failure::new(
             CrmExit::UNSAFE,
@@ -335,7 +353,13 @@ fn preview_and_write(
         )
         .with_hint("revise the change, or omit --safe if this is intended"));
     }
-    if options.dry_run {
+    if options.exit_code && is_changed {
+        return Err(Failure::new(
+            CrmExit::DIGEST,
+            "the configuration would change",
+        ));
+    }
+    if options.dry_run || !is_changed {
         return Ok(false);
     }
     match should_prompt {
@@ -347,39 +371,51 @@ fn preview_and_write(
         }
         false => refuse_harm(shell, old, new, &trial, force)?,
     }
-    loop {
-        let digest = preview.digest();
-        let within_s = options.confirm_within;
-        let access = &mut *shell.access;
-        match write_if_preview_matches(access, old, new, quorum, &digest, within_s)? {
-            WriteAttempt::Written => break,
-            WriteAttempt::Otherwise(new_preview) if should_prompt => {
-                shell.print_line("The cluster state has changed; the new plan is:")?;
-                shell.show(&forecast::as_text(&new_preview))?;
-                require_confirmation(shell)?;
-                preview = *new_preview;
-            }
-            WriteAttempt::Otherwise(_) => {
-                return Err(outdated_error("the effect no longer matches the preview"));
-            }
-        }
-    }
-    print_confirmation_deadline(shell, options)?;
-    Ok(true)
+    write(shell, old, new, options, force, Some(preview.digest))
 }
 
-/// Writes the change without a preview, as scripts expect. Concurrent changes to unrelated parts of
-/// the configuration do not make the write fail.
-fn write_without_preview(
+/// Writes the change. Changes that others have made meanwhile are kept. With the digest of a preview, the change must
+/// still do what that showed. Returns whether the configuration has changed.
+fn write(
     shell: &mut Shell,
     old: &Element,
     new: &Element,
     options: &CommitArgs,
+    force: bool,
+    mut reviewed: Option<String>,
 ) -> Result<bool, Failure> {
-    let written =
-        change::write_without_preview(&mut *shell.access, old, new, options.confirm_within)?;
-    print_confirmation_deadline(shell, options)?;
-    Ok(written)
+    let mut cibs = (old.clone(), new.clone());
+    secret::store_pending_around(shell, old, |shell| {
+        for attempt in 0..MAX_ATTEMPTS {
+            if attempt > 0 || reviewed.is_some() {
+                cibs = merge_into_current(shell, &cibs.0, &cibs.1, options, force)?;
+            }
+            let (old, new) = &cibs;
+            if patch::diff(old, new).changes.is_empty() {
+                return Ok(false);
+            }
+            if let Some(digest) = &mut reviewed {
+                let preview = Preview::new(shell, old, new)?;
+                if preview.digest != *digest {
+                    if !should_prompt(shell, options) {
+                        return Err(outdated_error("the effect no longer matches the preview"));
+                    }
+                    shell.print_line("The cluster has changed; the new plan is:")?;
+                    preview.print(shell, &Trial::default(), options)?;
+                    require_confirmation(shell)?;
+                    *digest = preview.digest;
+                    continue;
+                }
+            }
+            if write_if_unchanged(&mut *shell.access, old, new, options.confirm_within)? {
+                print_confirmation_deadline(shell, options)?;
+                return Ok(true);
+            }
+        }
+        Err(outdated_error(
+            "the configuration kept changing during the commit",
+        ))
+    })
 }
 
 /// Prints the confirmation deadline, if there is one.
@@ -406,7 +442,19 @@ fn require_confirmation(shell: &mut Shell) -> Result<(), Failure> {
 
 /// Confirms or rolls back the unconfirmed change.
 pub(crate) fn resolve_unconfirmed_change(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
-    change::resolve_unconfirmed_change(&mut *shell.access, keep, "")?;
+    match change::resolve_unconfirmed_change(&mut *shell.access, keep, "") {
+        Err(failure) if failure.exit == CrmExit::UNSAFE => {
+            let pending = crate::ops::cluster::cluster_status(&mut *shell.access)?.trial;
+            let Some(number) = pending
+                .map(|it| it.number)
+                .filter(|_| shell.force || shell.person)
+            else {
+                return Err(failure.with_hint("to take that back too, run crm with --force"));
+            };
+            super::undo::undo_change(shell, number, &CommitArgs::default())?;
+        }
+        result => result?.iter().for_each(|it| shell.warn(it)),
+    }
     shell.reload_unless_changed();
     shell.print_line(if keep {
         "change confirmed"

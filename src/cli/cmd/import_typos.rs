@@ -64,6 +64,7 @@ pub(super) fn check(shell: &mut Shell, imported: &ImportResult) -> Result<(), Fa
     let request = ReadinessRequest::Validate {
         configuration,
         contacts_devices: false,
+        device: None,
     };
     let ids = BTreeSet::from_iter(imported_address_resources(&new).filter_map(Element::id));
     let mut first_nodes = BTreeMap::new();

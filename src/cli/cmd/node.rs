@@ -230,6 +230,24 @@ fn print_host_names(shell: &mut Shell, names: &[String]) -> Result<(), Failure> 
 
 fn fence(shell: &mut Shell, node: &str) -> Result<(), Failure> {
     ensure_node_exists(&mut *shell.access, node)?;
+    let (cib, status) = shell.access.whole()?;
+    let voters = crate::analysis::quorum::VoterAvailability::from_status(
+        status.as_ref(),
+        &crate::ops::facts::facts_of(&cib),
+    );
+    if status.is_some_and(|it| it.quorate)
+        && voters.quorate_without(&[node.to_owned()]) == Some(false)
+    {
+        shell.warn(&format!(
+            "without {node}, the other nodes lose quorum and apply no-quorum-policy"
+        ));
+        if shell.person && !shell.force && !shell.confirm(&format!("Fence {node}?"))? {
+            return Err(Failure::new(
+                crate::terms::CrmExit::ERROR,
+                "nothing was done",
+            ));
+        }
+    }
     shell.request_and_print(node::fence_request(node))?;
     shell.settle(true)
 }

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use crate::{
     access::send_request,
     args,
+    change::risks::{DeviceCheck, Trial, try_on_nodes},
     failure::Failure,
+    language::secret::mask_values,
     ops::{
         agents,
         facts::{facts_of, running_on},
@@ -19,7 +21,7 @@ use crate::{
     rpc::{SecretRequest, SecretResponse},
     shell::Shell,
     terms::CrmExit,
-    xml::digest,
+    xml::{Element, digest},
 };
 
 /// Returns the argument or, for `-`, the first line of standard input, which no process list shows.
@@ -37,14 +39,7 @@ fn read_value(argument: &str) -> Result<String, Failure> {
 pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Failure> {
     let dir = agents::agent_search_paths().secrets;
     let (id, param) = (secret.id.as_str(), secret.param.as_str());
-    if [id, param]
-        .iter()
-        .any(|name| name.contains('/') || name.starts_with('.'))
-    {
-        return Err(Failure::usage(format!(
-            "invalid secret name {id:?}, {param:?}: names must not contain / or start with a dot"
-        )));
-    }
+    check_names(id, param)?;
     let root = shell.cib()?.into_root();
     let (element, _) = object::find_resource_element(&root, id)
         .ok_or_else(|| unknown_resource_error(&root, id))?;
@@ -54,14 +49,10 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
         ("set", Some(value)) => {
             distribute_secret(shell, &file, &read_value(value)?)?;
             set_secret_reference(shell, id, param)?;
-            let is_update = current.as_deref() == Some(REFERENCE) && shell.access.live();
-            if let Some(node) = running_on(&facts_of(&shell.cib()?), id).filter(|_| is_update) {
-                shell.warn(&format!(
-                    "{id} is running on {node} with the old value; to apply the new one: crm \
-                     resource restart {id}"
-                ));
+            match current.as_deref() {
+                Some(REFERENCE) => warn_of_old_value(shell, id),
+                _ => Ok(()),
             }
-            Ok(())
         }
         ("set", None) => Err(Failure::usage("no value specified for the secret")
             .with_hint("crm resource secret RESOURCE set PARAMETER VALUE")),
@@ -111,6 +102,118 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
             }
         }
     }
+}
+
+/// Rejects names that would lead out of the directory of secrets.
+pub(super) fn check_names(id: &str, param: &str) -> Result<(), Failure> {
+    match [id, param]
+        .iter()
+        .any(|name| name.is_empty() || name.contains('/') || name.starts_with('.'))
+    {
+        true => Err(Failure::usage(format!(
+            "invalid secret name {id:?}, {param:?}: names must not contain / or start with a dot"
+        ))),
+        false => Ok(()),
+    }
+}
+
+fn warn_of_old_value(shell: &mut Shell, id: &str) -> Result<(), Failure> {
+    if let Some(node) = running_on(&facts_of(&shell.cib()?), id).filter(|_| shell.access.live()) {
+        shell.warn(&format!(
+            "{id} is running on {node} with the old value; to apply the new one: crm resource restart {id}"
+        ));
+    }
+    Ok(())
+}
+
+fn file_of(secret: &Secret) -> SecretFile {
+    SecretFile::new(
+        &agents::agent_search_paths().secrets,
+        &secret.rsc,
+        &secret.param,
+    )
+}
+
+/// Makes the session refer to the command's secrets, and forgets those that are stored already.
+pub(super) fn refer_to_pending(shell: &mut Shell) -> Result<(), Failure> {
+    for it in shell.secrets.clone() {
+        let refer = |root: &mut Element| {
+            put_pair(
+                root,
+                AttributeSetKind::Params,
+                &it.rsc,
+                &it.param,
+                Some(REFERENCE),
+            )
+        };
+        shell.session()?.edit(refer)?;
+    }
+    shell
+        .secrets
+        .retain(|it| file_of(it).read().ok().as_ref() != Some(&it.value));
+    Ok(())
+}
+
+/// Returns the names of the command's secrets.
+pub(super) fn pending_names(shell: &Shell) -> Vec<String> {
+    shell
+        .secrets
+        .iter()
+        .map(|it| format!("{}.{}", it.rsc, it.param))
+        .collect()
+}
+
+/// Has the nodes check a change with the values of the command's secrets, which they do not have yet.
+pub(super) fn try_with_pending(
+    shell: &mut Shell,
+    old: &Element,
+    new: &Element,
+    devices: DeviceCheck<'_>,
+) -> Result<Trial, Failure> {
+    let mut new = new.clone();
+    for it in &shell.secrets {
+        put_pair(
+            &mut new,
+            AttributeSetKind::Params,
+            &it.rsc,
+            &it.param,
+            Some(&it.value),
+        )?;
+    }
+    let mut trial = try_on_nodes(&mut *shell.access, old, &new, devices);
+    let values = Vec::from_iter(shell.secrets.iter().map(|it| it.value.clone()));
+    let causes = trial.faults.iter_mut().map(|it| &mut it.1.cause);
+    for text in trial.risks.iter_mut().map(|it| &mut it.text).chain(causes) {
+        *text = mask_values(text, &values);
+    }
+    Ok(trial)
+}
+
+/// Runs the write of a commit, and stores the command's secrets: new ones before it, so that no start misses one, and
+/// those that are in use after it, so that a rejected commit changes nothing.
+pub(super) fn store_pending_around<T>(
+    shell: &mut Shell,
+    old: &Element,
+    write: impl FnOnce(&mut Shell) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let (used, new): (Vec<_>, Vec<_>) =
+        std::mem::take(&mut shell.secrets)
+            .into_iter()
+            .partition(|it| {
+                let resource = object::find_resource_element(old, &it.rsc);
+                resource.and_then(|(element, _)| {
+                    object::get_nvpair(element, AttributeSetKind::Params, &it.param)
+                }) == Some(REFERENCE)
+            });
+    for it in &new {
+        distribute_secret(shell, &file_of(it), &it.value)?;
+    }
+    let result = write(shell)?;
+    for it in &used {
+        distribute_secret(shell, &file_of(it), &it.value)?;
+        warn_of_old_value(shell, &it.rsc)?;
+    }
+    Ok(result)
 }
 
 fn not_set_error(id: &str, param: &str) -> Failure {

@@ -3,15 +3,22 @@
 use std::{fs, io::Read};
 
 use crate::{
+    analysis::{forecast, validate},
     args::{ApplyArgs, CommitArgs},
-    cmd::{commit, migrate::by_hand::ManualMigration},
+    cib::{Cib, upgrade},
+    cmd::{commit, migrate::by_hand::ManualMigration, secret},
     decode,
     failure::Failure,
+    language::secret::MASK,
+    ops::configuration::ConfigSession,
     ops::load::{self, InputFormat, LoadInput, LoadMode},
+    process::secrets::Secret,
     shell::Shell,
     terms::CrmExit,
     xml::Limits,
 };
+
+const MAX_SECRET_BYTES: usize = 64 << 10;
 
 fn read_input(file: &str) -> Result<String, Failure> {
     let mut bytes = Vec::new();
@@ -44,10 +51,72 @@ fn read_input(file: &str) -> Result<String, Failure> {
 /// Replaces the configuration with the contents of a file.
 pub(crate) fn apply(shell: &mut Shell, apply: &ApplyArgs) -> Result<(), Failure> {
     let words = ["replace".to_owned(), apply.file.clone()];
-    match load_file(shell, &words, &apply.how)? {
+    let from_stdin = apply.secret.iter().filter(|it| it.ends_with("=-")).count();
+    if from_stdin + usize::from(apply.file == "-") > 1 {
+        return Err(Failure::usage("only one file can come from standard input"));
+    }
+    shell.secrets = apply
+        .secret
+        .iter()
+        .map(|it| read_secret(it))
+        .collect::<Result<_, _>>()?;
+    let result = load_file(shell, &words, &apply.how);
+    shell.secrets.clear();
+    match result? {
         Some(result) => shell.print_line(&result),
         None => Ok(()),
     }
+}
+
+/// Reads the value of `RESOURCE.PARAMETER=FILE`.
+fn read_secret(argument: &str) -> Result<Secret, Failure> {
+    let parts = argument
+        .split_once('=')
+        .and_then(|(name, file)| Some((name.rsplit_once('.')?, file)));
+    let Some(((rsc, param), file)) = parts else {
+        return Err(Failure::usage("--secret takes RESOURCE.PARAMETER=FILE"));
+    };
+    secret::check_names(rsc, param)?;
+    // The argument may be the secret itself, given by mistake.
+    let failure = |exit, why: &str| {
+        Failure::new(exit, format!("the file for the secret {rsc}.{param} {why}"))
+    };
+    let text = read_input(file).map_err(|it| failure(it.exit, "cannot be read as text"))?;
+    let value = text.trim_end_matches(['\r', '\n']).to_owned();
+    if value.is_empty() || value.len() > MAX_SECRET_BYTES {
+        return Err(failure(CrmExit::DATA, "is empty, or larger than 64 KiB"));
+    }
+    Ok(Secret {
+        rsc: rsc.to_owned(),
+        param: param.to_owned(),
+        value,
+        since_ms: None,
+    })
+}
+
+/// Checks a file without a cluster. An agent that is missing here may be installed there.
+pub(crate) fn verify(shell: &mut Shell, file: &str) -> Result<(), Failure> {
+    // A mask stands for a value that the cluster has.
+    let source = read_input(file)?.replace(MASK, "masked");
+    let text = LoadInput {
+        name: file,
+        source: &source,
+        language: InputFormat::detect(&source),
+    };
+    let mut session = ConfigSession::new(Cib::empty());
+    load::load(&mut session, &text, LoadMode::Replace, false)?;
+    let new = session.changed();
+    let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
+    let mut findings = validate::validate_load(session.base.root(), &new, session.has_import);
+    for it in findings
+        .iter_mut()
+        .filter(|it| it.text.contains("there is no agent"))
+    {
+        it.wrong = None;
+    }
+    commit::report_findings(shell, findings, false)?;
+    let cycle = forecast::find_cycle(&new);
+    cycle.map_or(Ok(()), |why| Err(Failure::new(CrmExit::CONFIG, why)))
 }
 
 /// Updates or replaces the configuration from a file. Scripts written for crmsh expect nothing on
@@ -98,6 +167,7 @@ fn load_file(
     for note in load::load(shell.session()?, &text, mode, live)? {
         shell.warn(&note);
     }
+    secret::refer_to_pending(shell)?;
     if shell.force {
         // In a session, the commit is a later command, without this one's --force.
         shell.session()?.omitted.clear();

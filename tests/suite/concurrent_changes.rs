@@ -1,0 +1,282 @@
+//! Changes by several users and by pipelines, through the shell.
+
+use std::io::Write as _;
+use std::process::Stdio;
+
+use serde_json::Value;
+
+use crate::loopback::Node;
+use crate::wait::until;
+
+fn node() -> Node {
+    let node = Node::start();
+    node.ok("crm configure property stonith-enabled=false");
+    node.ok("crm -w configure primitive db ocf:systole:Dummy params passwd=first fake=1");
+    node
+}
+
+fn write(node: &Node, name: &str, text: &str) -> String {
+    let path = node.dir.path().join(name);
+    std::fs::write(&path, text).expect("writable");
+    path.display().to_string()
+}
+
+/// Adds two resources and changes a value without confirming, and has others build on that.
+fn unconfirmed_change_with_dependents(node: &Node, within: &str) {
+    let text = "primitive new ocf:systole:Dummy\nprimitive spare ocf:systole:Dummy\n\
+        primitive db ocf:systole:Dummy params passwd=first fake=2";
+    node.ok(&format!(
+        "crm configure load update {} --confirm-within {within}",
+        write(node, "a.crm", text)
+    ));
+    let text = "primitive theirs ocf:systole:Dummy\norder after new theirs\n\
+        primitive db ocf:systole:Dummy params passwd=second fake=3";
+    node.ok(&format!(
+        "crm configure load update {}",
+        write(node, "b.crm", text)
+    ));
+}
+
+fn assert_configured(node: &Node, present: &[&str], absent: &[&str]) {
+    let text = node.ok("crm configure save -");
+    assert!(
+        present.iter().all(|it| text.contains(it)) && !absent.iter().any(|it| text.contains(it)),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_timer_undoes_only_its_own_change() {
+    let node = node();
+    unconfirmed_change_with_dependents(&node, "8s");
+    until("the rollback", || {
+        (!node.ok("crm status").contains("confirm")).then_some(())
+    });
+    let kept = [
+        "primitive theirs",
+        "passwd=second fake=3",
+        "order after",
+        "primitive new",
+        "made after depend on new",
+    ];
+    assert_configured(&node, &kept, &["spare"]);
+    assert!(
+        node.ok("crm cib log -n 1")
+            .contains("set fake of db; that value stays")
+    );
+}
+
+#[test]
+fn a_revert_names_what_depends_on_it_first() {
+    let node = node();
+    unconfirmed_change_with_dependents(&node, "1h");
+    let (code, told) = node.refused("crm configure revert");
+    assert!(
+        code == 107 && told.contains("made after depend on new"),
+        "{code} {told}"
+    );
+    assert_configured(&node, &["primitive spare"], &[]);
+    node.ok("crm --force configure revert");
+    assert_configured(
+        &node,
+        &["primitive theirs", "passwd=second fake=3"],
+        &["new", "spare"],
+    );
+    assert_eq!(node.refused("crm configure confirm").0, 105);
+}
+
+#[test]
+fn an_undo_keeps_later_changes() {
+    let node = node();
+    node.ok("crm resource param db set fake 2");
+    let number = node.ok("crm cib log -n 1");
+    node.ok("crm resource param db set passwd second");
+    node.ok(&format!(
+        "crm undo {}",
+        number.split_whitespace().next().unwrap()
+    ));
+    assert_configured(&node, &["passwd=second fake=1"], &[]);
+}
+
+#[test]
+fn an_editor_merges_by_field_and_reports_a_conflict() {
+    let node = node();
+    let edit = |theirs: &str, mine: &str| {
+        let program = node.launcher.program.display();
+        let script = write(
+            &node,
+            "editor",
+            &format!("{program} crm resource param db set {theirs}; sed -i '{mine}' \"$1\""),
+        );
+        let mut command = node
+            .launcher
+            .command(&node.home(), &["crm", "configure", "edit", "db"]);
+        let output = command
+            .env("EDITOR", format!("sh {script}"))
+            .output()
+            .unwrap();
+        (
+            output.status.success(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
+    };
+    assert!(edit("passwd second", "s/fake=1/fake=2/").0);
+    assert_configured(&node, &["passwd=second fake=2"], &[]);
+    let (is_committed, told) = edit("passwd third", "s/second/mine/");
+    assert!(
+        !is_committed && told.contains("has set passwd of db") && !told.contains("third"),
+        "{told}"
+    );
+    assert_configured(&node, &["passwd=third"], &[]);
+    std::fs::remove_dir_all(
+        std::path::Path::new(told.split("saved in").last().unwrap().trim())
+            .parent()
+            .unwrap(),
+    )
+    .ok();
+}
+
+#[test]
+fn a_damaged_mask_and_a_second_definition_are_rejected() {
+    let node = node();
+    for (text, why) in [
+        (
+            "primitive db ocf:systole:Dummy params passwd=\"*****\"",
+            "damaged mask",
+        ),
+        (
+            "primitive db ocf:systole:Dummy params passwd=\"******x\"",
+            "damaged mask",
+        ),
+        (
+            "primitive db ocf:systole:Dummy params fake=5\nprimitive db ocf:systole:Dummy",
+            "already a definition",
+        ),
+    ] {
+        let (_, told) = node.refused(&format!("crm apply -f {}", write(&node, "x.crm", text)));
+        assert!(told.contains(why), "{told}");
+    }
+}
+
+#[test]
+fn clearing_a_group_clears_its_members() {
+    let node = node();
+    node.ok("crm configure group g db");
+    node.ok("crm --force resource ban db n1");
+    node.ok("crm resource clear g");
+    assert_configured(&node, &[], &["cli-ban"]);
+}
+
+#[test]
+fn a_dry_run_shows_values_and_drift_in_one_shape() {
+    let node = node();
+    let file = write(&node, "all.crm", &node.ok("crm configure save -"));
+    let dry_run = format!("crm apply -f {file} --dry-run");
+    let keys = |text: &str| {
+        Vec::from_iter(
+            serde_json::from_str::<Value>(text)
+                .unwrap()
+                .as_object()
+                .unwrap()
+                .keys()
+                .cloned(),
+        )
+    };
+    let unchanged = keys(&node.ok(&format!("{dry_run} --exit-code --json")));
+    node.ok("crm resource param db set fake 2");
+    node.ok("crm resource param db set passwd second");
+    assert_eq!(keys(&node.ok(&format!("{dry_run} --json"))), unchanged);
+    assert_eq!(node.refused(&format!("{dry_run} --exit-code")).0, 104);
+    let text = node.ok(&dry_run);
+    assert!(
+        ["fake=2", "fake=1", "(changed)"]
+            .iter()
+            .all(|it| text.contains(it))
+            && !text.contains("second"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_secret_is_applied_with_its_resource() {
+    let node = node();
+    let text = node.ok("crm configure save -") + "primitive app ocf:systole:Dummy\n";
+    let file = write(&node, "all.crm", &text);
+    let apply = |value: &str, more: &[&str]| {
+        let words = [
+            &[
+                "crm",
+                "-w",
+                "apply",
+                "-f",
+                &file,
+                "--secret",
+                "app.passwd=-",
+            ],
+            more,
+        ]
+        .concat();
+        let mut command = node.launcher.command(&node.home(), &words);
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        child
+            .stdin
+            .take()
+            .unwrap()
+            .write_all(value.as_bytes())
+            .unwrap();
+        let output = child.wait_with_output().unwrap();
+        (
+            output.status.code().unwrap(),
+            String::from_utf8(output.stdout).unwrap(),
+        )
+    };
+    assert_eq!(
+        apply("hunter2\n", &["--dry-run", "--safe", "--exit-code"]).0,
+        104
+    );
+    assert!(!node.home().join("secrets/app").exists());
+    assert_eq!(apply("hunter2\r\n", &[]).0, 0);
+    assert_eq!(node.ok("crm resource secret app show passwd"), "hunter2\n");
+    assert!(node.ok("crm resource status app").contains("running on"));
+    assert_configured(&node, &["lrm://"], &["hunter2"]);
+    assert_eq!(apply("hunter2", &[]), (0, "unchanged\n".into()));
+    assert_eq!(apply("other", &[]), (0, "changed: ~app.passwd\n".into()));
+    assert_eq!(apply("", &[]).0, 65);
+}
+
+#[test]
+fn a_file_is_verified_without_a_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let verify = |text: &str| {
+        let file = dir.path().join("cluster.crm");
+        std::fs::write(&file, format!("primitive a ocf:systole:Dummy\nprimitive b ocf:vendor:Elsewhere params password=\"******\"\n{text}")).unwrap();
+        let output = crate::loopback::Launcher::new("wan")
+            .run(dir.path(), &["crm", "verify", file.to_str().unwrap()]);
+        (
+            output.status.success(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
+    };
+    let (is_valid, told) = verify("location l a 5: anywhere");
+    assert!(is_valid && !told.contains("anywhere"), "{told}");
+    for (text, why) in [
+        ("primitve c", "primitve"),
+        ("order o a missing", "missing"),
+        ("property no-quorum-policy=stpo", "stpo"),
+        (
+            "primitive c ocf:systole:Dummy op monitor interval=soon",
+            "soon",
+        ),
+        (
+            "primitive c ocf:systole:Dummy\norder o a c\norder p c a",
+            "wait for each other",
+        ),
+    ] {
+        let (is_valid, told) = verify(text);
+        assert!(!is_valid && told.contains(why), "{text}: {told}");
+    }
+}
