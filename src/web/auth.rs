@@ -143,9 +143,14 @@ impl<S: Sync> FromRequestParts<S> for WebRequest {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
         let addrs = parts.extensions.get::<ConnectInfo<ConnectionAddrs>>();
         let text = |name| header_text(&parts.headers, name).to_owned();
-        let cookies = text(header::COOKIE.as_str());
         let chosen = |theme: &&str| {
-            let mut all = cookies.split(';').map(str::trim);
+            // HTTP/2 may send each cookie in its own header.
+            let headers = parts
+                .headers
+                .get_all(header::COOKIE)
+                .iter()
+                .filter_map(|it| it.to_str().ok());
+            let mut all = headers.flat_map(|it| it.split(';')).map(str::trim);
             all.any(|cookie| cookie.strip_prefix("systole_theme=") == Some(theme))
         };
         // HTTP/2 carries the host in the URI.

@@ -71,20 +71,22 @@ impl Locale {
         })
     }
 
+    /// Returns the path that switches to this language and then redirects to `back`.
+    pub(super) fn switch_path(self, back: &str) -> String {
+        format!(
+            "{LOCALE_SWITCH_PATH}?speak={}&back={}",
+            self.lang(),
+            encode_field(back)
+        )
+    }
+
     /// Renders the language links, which work without JavaScript or a login. Each link switches the
     /// language and then redirects to `back`.
     pub(super) fn render_language_links(self, back: &str) -> Markup {
-        let link = |it: Self| {
-            format!(
-                "{LOCALE_SWITCH_PATH}?speak={}&back={}",
-                it.lang(),
-                encode_field(back)
-            )
-        };
         html! {
             nav.languages aria-label=(self.language()) {
                 @for it in Self::ALL {
-                    a href=(link(it)) lang=(it.lang()) aria-current=[(it == self).then_some("true")] { (it.native_name()) }
+                    a href=(it.switch_path(back)) lang=(it.lang()) aria-current=[(it == self).then_some("true")] { (it.native_name()) }
                     " "
                 }
             }

@@ -176,17 +176,19 @@ fn partial_acl_role_acts_without_a_preview() {
     node.ok("crm configure role part write ref:backup read ref:other read xpath:/cib/status read xpath:/cib/configuration/nodes");
     node.ok("crm configure acl_target nobody part");
     let web = Web::start(&node);
-    let ask = |request: &str| {
+    let post = |request: &str, body: &str| {
         let script = format!(
             "exec 3<>/dev/tcp/127.0.0.1/{}; printf '{request} HTTP/1.0\\r\\nHost: localhost\\r\\n\
-             Content-Type: application/x-www-form-urlencoded\\r\\nContent-Length: 0\\r\\n\\r\\n' >&3; cat <&3",
-            web.at.port()
+             Content-Type: application/x-www-form-urlencoded\\r\\nContent-Length: {}\\r\\n\\r\\n{body}' >&3; cat <&3",
+            web.at.port(),
+            body.len()
         );
         let mut command = Command::new(&bash);
         command.args(["-c", &script]).current_dir("/");
         let output = command.uid(NOBODY).gid(NOBODY).output();
         String::from_utf8(output.expect("the program starts").stdout).expect("valid UTF-8")
     };
+    let ask = |request: &str| post(request, "");
     for (request, expected) in [
         ("GET /resources/backup", "/resources/backup/stop"),
         ("GET /resources/backup/stop", "There is no preview"),
@@ -203,6 +205,32 @@ fn partial_acl_role_acts_without_a_preview() {
         text.contains("target-role=Stopped")
     };
     assert!(is_stopped("backup") && !is_stopped("other"));
+    assert!(!ask("GET /resources/other").contains("/resources/other/stop"));
+    assert!(ask("POST /resources/other/stop").contains("may not change the resource other"));
+
+    // A role that reads everything gets previews, and commits them.
+    node.ok("crm configure delete nobody");
+    node.ok("crm configure role one read xpath:/cib write ref:backup");
+    node.ok("crm -w configure acl_target nobody one");
+    let page = ask("GET /resources/backup/start");
+    let shown = page
+        .split("name=\"shown\" value=\"")
+        .nth(1)
+        .and_then(|it| it.split('"').next());
+    let response = post(
+        "POST /resources/backup/start",
+        &format!("shown={}", shown.expect("a plan").replace(' ', "+")),
+    );
+    assert!(
+        response.contains("HTTP/1.0 303") && !is_stopped("backup"),
+        "{response}"
+    );
+    let list = ask("GET /configuration/objects");
+    assert!(
+        list.contains("backup/edit")
+            && !list.contains("other/edit")
+            && !list.contains("/configuration/new/")
+    );
 }
 
 /// A browser controlled through WebDriver.

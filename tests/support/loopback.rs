@@ -46,7 +46,7 @@ impl Launcher {
     }
 
     /// Returns a launcher for a single node, on which a busy machine must cause no timeout.
-    fn tolerant() -> Self {
+    pub(crate) fn tolerant() -> Self {
         Self::new("wan").with_env("SYSTOLE_TEST_WATCHDOG_FILE", "1")
     }
 

@@ -67,8 +67,8 @@ pub(super) struct CommitParameters {
     /// Refuse the change if it would delete a resource, constraint, property or other object.
     #[serde(default)]
     safe: bool,
-    /// Apply the change even if it stops a running service that it does not ask to stop, or deletes
-    /// one that a text omits.
+    /// Apply the change even if it stops a running service that it does not ask to stop, deletes
+    /// one that a text omits, or takes back what other changes have added.
     #[serde(default)]
     pub(super) force: bool,
     /// `version` and `digest` of the plan that was reviewed. If the plan has changed since, nothing
@@ -267,6 +267,8 @@ pub(super) fn commit_or_plan(
     let is_protected = !options.force && options.shown.is_none() && change.may_stop_by_mistake();
     let options = CommitOptions {
         shown: options.shown,
+        requires_version: true,
+        force: options.force,
         comment: options.comment,
         confirm_within_s: options.confirm_within_s.filter(|seconds| *seconds > 0),
     };
@@ -300,12 +302,21 @@ pub(super) fn submit_change(request: &mut ApiRequest) -> Result<ApiResponse, Pro
     commit_or_plan(request, &desired.change(), options)
 }
 
-pub(super) fn roll_back(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+fn change_number(request: &ApiRequest) -> Result<u64, Failure> {
     let param = request.path_param("number").to_owned();
-    let number = param.parse().map_err(|_| {
+    param.parse().map_err(|_| {
         Failure::usage(format!("{param:?} is not a change number"))
             .with_hint("GET /api/v1/changes lists them")
-    })?;
+    })
+}
+
+pub(super) fn undo(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (number, options) = (change_number(request)?, request.json_body()?);
+    commit_or_plan(request, &ChangeRequest::Undo { number }, options)
+}
+
+pub(super) fn roll_back(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let number = change_number(request)?;
     let mut options: CommitParameters = request.json_body()?;
     let default_comment = || format!("rolled back to change {number}");
     options.comment.get_or_insert_with(default_comment);
@@ -335,11 +346,18 @@ fn end_trial(request: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Proble
         let hint = "GET /api/v1/trial shows the change that is awaiting confirmation";
         return Err(Failure::usage(text).with_hint(hint).into());
     }
-    resolve_unconfirmed_change(request.cluster(), keep, &body.comment)?;
+    let notes = resolve_unconfirmed_change(request.cluster(), keep, &body.comment).map_err(
+        |it| match it.exit {
+            crate::terms::CrmExit::UNSAFE => {
+                it.with_hint("POST /api/v1/changes/NUMBER/undo can take that back too")
+            }
+            _ => it,
+        },
+    )?;
     ApiResponse::json(ChangeResult {
         command: format!("crm configure {command}"),
         changed: true,
-        notes: Vec::new(),
+        notes,
     })
 }
 

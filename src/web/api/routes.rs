@@ -316,6 +316,16 @@ pub(super) const ROUTES: &[Route] = &[
         ("Roll back the pending change now", "{}"),
     ),
     post(
+        "/changes/{number}/undo",
+        ("CommitParameters", "ChangeResult"),
+        plans::undo,
+        "crm undo N",
+        (
+            "Undo one change, and keep those made since",
+            r#"{"dry_run": true}"#,
+        ),
+    ),
+    post(
         "/changes/{number}/rollback",
         ("CommitParameters", "ChangeResult"),
         plans::roll_back,

@@ -104,7 +104,7 @@ async function fetchMain(address, init = {}) {
 	const main = page.getElementById("main");
 	if (!main) throw new Error(`no page: ${response.status}`); // error pages have a main element too
 	localTimes(main);
-	return { main, title: page.title, done: response.redirected };
+	return { main, title: page.title, done: response.redirected, url: response.url };
 }
 
 /* ---- Screen reader announcements: at most one in five seconds. Outages bypass this limit. ---- */
@@ -142,6 +142,7 @@ async function refresh() {
 			const { main, title } = await fetchMain(byId("main").dataset.from ?? location.href, { signal: AbortSignal.timeout(8000) });
 			if ("live" in byId("main").dataset) show(main, title);
 			else refreshBanners(main);
+			if (isRefused) lastEventAt = Date.now();
 			if (!again) outdatedSince = 0;
 		} catch {
 			again = true;
@@ -157,10 +158,13 @@ async function refresh() {
  * @param {HTMLElement} fresh
  */
 function refreshBanners(fresh) {
-	const main = byId("main"), [old, now] = [main, fresh].map((one) => one.querySelector("#trial"));
-	if (old && now) morph(old, now);
-	else if (now) main.prepend(now);
-	else old?.remove();
+	const main = byId("main");
+	for (const banner of ["#progress", "#trial"]) {
+		const [old, now] = [main, fresh].map((one) => one.querySelector(banner));
+		if (old && now) morph(old, now);
+		else if (now) main.prepend(now);
+		else old?.remove();
+	}
 	const moved = document.getElementById("moved");
 	if (moved && fresh.dataset.version) moved.hidden = main.dataset.version === fresh.dataset.version;
 }
@@ -172,6 +176,8 @@ function show(fresh, title) {
 	const text = () => main.querySelector("h1")?.textContent ?? "";
 	const before = text(), down = Number(main.dataset.down);
 	morph(main, fresh);
+	restoreTicks();
+	localFilters();
 	syncClock();
 	document.title = title;
 	if (piece && document.activeElement === document.body) {
@@ -210,11 +216,15 @@ let stream;
  */
 const isSuspended = () => document.hidden && location.protocol === "http:";
 
+/** The server limits the number of streams. A page without one polls. */
+let isRefused = false;
+
 function subscribe() {
 	stream?.close();
 	if (isSuspended()) return;
 	const events = stream = new EventSource("/api/v1/events");
 	const onEvent = () => {
+		isRefused = false;
 		lastEventAt = Date.now();
 		updateAge();
 	};
@@ -228,6 +238,7 @@ function subscribe() {
 	events.addEventListener("open", changed); // catch up on changes while disconnected
 	events.addEventListener("error", () => {
 		if (events.readyState !== EventSource.CLOSED || events !== stream) return;
+		isRefused = true;
 		setTimeout(subscribe, 5000);
 		// If the session has expired, a refresh leads to the login page. Skip it if text would be lost.
 		if (!hasUnsavedText()) refresh();
@@ -257,7 +268,7 @@ addEventListener("click", async (event) => {
 		link.setAttribute("aria-busy", "true");
 		try {
 			const { main } = await fetchMain(link.href);
-			main.querySelector("#trial")?.remove(); // the page behind the dialog already has this banner
+			for (const banner of main.querySelectorAll("#trial, #progress")) banner.remove(); // the page behind the dialog has them
 			dialog.replaceChildren(...main.childNodes);
 			dialog.showModal();
 			byId("plan-title")?.focus(); // start at the headline, not at the buttons
@@ -322,11 +333,32 @@ function showPreview(form, fresh) {
 addEventListener("input", (event) => {
 	const field = /** @type {HTMLInputElement} */ (event.target);
 	if (field.id === "select-all") for (const one of field.form?.querySelectorAll("input") ?? []) one.checked = field.checked;
+	if (field.form?.id === "selection") for (const one of tickBoxes()) ticked[one.checked ? "add" : "delete"](one.value);
 	if (!field.form?.hasAttribute("data-filter")) return;
 	const chosen = [...new FormData(field.form)].filter(([, value]) => value);
 	history.replaceState(null, "", `?${new URLSearchParams(/** @type {any} */ (chosen))}`);
 	refresh();
 });
+
+/** The ticked resources, including those that the search hides now. @type {Set<string>} */
+const ticked = new Set();
+const tickBoxes = () => /** @type {NodeListOf<HTMLInputElement>} */ (document.querySelectorAll("#selection input[name=id]"));
+function restoreTicks() {
+	for (const one of tickBoxes()) one.checked = ticked.has(one.value);
+}
+
+/* Time filters are UTC in the URL, and local in their fields, like the times beside them. */
+/** @param {Date} time @param {number} sign */
+const shifted = (time, sign) => isNaN(+time) ? "" : new Date(+time + sign * time.getTimezoneOffset() * 60000).toISOString().slice(0, 19);
+const timeFilters = () => /** @type {NodeListOf<HTMLInputElement>} */ (document.querySelectorAll("#filter input[type=datetime-local]"));
+function localFilters() {
+	for (const one of timeFilters()) if (one.defaultValue && one.value.startsWith(one.defaultValue.slice(0, 16))) one.value = shifted(new Date(`${one.defaultValue}Z`), -1);
+}
+addEventListener("formdata", (event) => {
+	for (const one of timeFilters()) if (one.form === event.target) /** @type {FormDataEvent} */ (event).formData.set(one.name, shifted(new Date(one.value), 0));
+	if (/** @type {Element} */ (event.target).id !== "selection") return;
+	for (const id of ticked) /** @type {FormDataEvent} */ (event).formData.append("id", id);
+}, true);
 
 /* ---- Object forms ---- */
 
@@ -486,6 +518,7 @@ addEventListener("submit", async (event) => {
 	const response = await fetchMain(form.action, { method: "POST", body }).catch(() => undefined);
 	const failed = response ? !response.done && response.main.dataset.failed !== undefined && response.main.querySelector("h1")?.textContent : uiString("tellOld");
 	button.disabled = false;
+	if (response?.url.endsWith("/undo") && button.value === "revert" && response.url !== location.href) return location.assign(response.url); // other changes depend on it
 	refresh();
 	// Report a failure, or the user would assume that the change is confirmed. Navigating away also
 	// aborts the request; the delay lets the page unload before a false alert appears.
@@ -525,10 +558,12 @@ addEventListener("beforeunload", (event) => {
 
 syncClock();
 localTimes(document);
+localFilters();
 byId("live")?.addEventListener("animationend", () => byId("live").classList.remove("beat"));
 if (document.getElementById("live")) {
 	subscribe();
 	setInterval(updateAge, 500);
+	setInterval(() => isRefused && refresh(), 1500);
 	setInterval(() => document.querySelector("time[data-show=left]") && localTimes(document), 1000);
 	addEventListener("pageshow", (event) => void (event.persisted && refresh()));
 	document.addEventListener("visibilitychange", () => {

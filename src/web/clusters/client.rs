@@ -30,6 +30,9 @@ const SYSTEM_CA_BUNDLES: [&str; 2] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
 ];
+/// The reason given for a cluster that responds, but not to our token.
+pub(super) const TOKEN_REJECTED: &str =
+    "it has expired or was revoked: create a new one with `systole token --web` there";
 /// Prefix of every token.
 const TOKEN_PREFIX: &str = "systole-web";
 
@@ -175,6 +178,7 @@ fn parse_summary(status: StatusCode, body: &str) -> Result<ClusterSummary, Strin
             serde_json::from_str(body).map_err(|e| format!("failed to parse the response: {e}"))
         }
         StatusCode::SERVICE_UNAVAILABLE => Err("the remote daemon is not responding".to_owned()),
+        StatusCode::UNAUTHORIZED => Err(TOKEN_REJECTED.to_owned()),
         StatusCode::NOT_FOUND => {
             Err("that cluster's release does not provide a summary: upgrade it".to_owned())
         }
@@ -224,7 +228,7 @@ mod tests {
             (
                 401,
                 r#"{"detail":"the token was revoked"}"#,
-                "the token was revoked",
+                "create a new one",
             ),
             (403, "this page is not for you\n", "not for you"),
             (503, "<!doctype html>", "daemon"),

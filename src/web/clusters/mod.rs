@@ -64,6 +64,13 @@ impl MonitoredCluster {
         }
     }
 
+    /// Whether the cluster responds, but rejects the token.
+    pub(super) fn rejects_token(&self) -> bool {
+        self.unreachable
+            .as_ref()
+            .is_some_and(|it| it.1.ends_with(client::TOKEN_REJECTED))
+    }
+
     /// Updates the state with the result of a poll.
     fn with_poll_result(
         mut self,

@@ -19,6 +19,7 @@ use tower::ServiceExt as _;
 use super::daemon::{AdmissionError, DaemonAuthenticator};
 use super::parse::{header_text, requested_host};
 use super::rate_limit::{RateLimit, RateLimiter};
+use super::submissions::Submissions;
 use super::{handover, login, parse, proxy};
 use crate::api::with_problem_details;
 use crate::auth::{AuthMethod, CredentialSource, HANDOVER_PATH, TokenClient};
@@ -58,6 +59,8 @@ pub(super) struct AdmissionControl {
     paths: Paths,
     /// The daemon, which verifies all credentials.
     pub(super) daemon: DaemonAuthenticator,
+    /// The login forms that were just submitted.
+    pub(super) submissions: Submissions,
     routes: Router,
     /// The setting `from`, as last read from a valid file.
     allowed: Mutex<Option<Vec<String>>>,
@@ -109,6 +112,7 @@ impl AdmissionControl {
         Self {
             paths: paths.clone(),
             daemon: DaemonAuthenticator::new(paths.socket.clone()),
+            submissions: Submissions::default(),
             routes,
             allowed: Mutex::new(settings.from.clone()),
             names: Mutex::default(),
@@ -291,7 +295,6 @@ impl AdmissionControl {
                 "no credentials were provided",
             ));
         };
-        self.check_login_rate(client_ip)?;
         let is_cookie = source == CredentialSource::Cookie;
         let request = WebAuthRequest::Whose {
             ticket: token.clone(),
@@ -303,6 +306,8 @@ impl AdmissionControl {
                 // A browser keeps sending an expired cookie until it gets a new one, so do not
                 // count that as a failed login.
                 if !is_cookie {
+                    // Valid credentials pass even then: others may share the address.
+                    self.check_login_rate(client_ip)?;
                     self.record_failed_login(client_ip);
                 }
                 return Err(unauthenticated_response(head, &why));

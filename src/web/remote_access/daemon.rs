@@ -18,7 +18,7 @@ pub(super) const DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Why a client was not admitted.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum AdmissionError {
     /// The credentials are invalid.
     Denied(String),

@@ -99,9 +99,11 @@ pub(super) async fn login(
     if code.trim().len() > MAX_CODE_LEN && head.method == Method::POST {
         return login_with_token(locale, admission, client_ip, code.trim(), to).await;
     }
+    let form =
+        parse::field(&form_data, "form").filter(|it| head.method == Method::POST && !it.is_empty());
     match admission
-        .daemon
-        .authenticate(WebAuthRequest::Enter(BearerSecret(code)))
+        .submissions
+        .redeem(&admission.daemon, form, code)
         .await
     {
         Ok(client) => match client.ticket {
@@ -119,14 +121,14 @@ pub(super) async fn login(
                 locale,
                 StatusCode::FORBIDDEN,
                 to,
-                Some(&render_message(&why)),
+                Some(&render_denial(locale, &why)),
             )
         }
         Err(AdmissionError::Unavailable(why)) => render_login_form(
             locale,
             StatusCode::SERVICE_UNAVAILABLE,
             to,
-            Some(&render_message(&why)),
+            Some(&render_unavailable(locale, &why)),
         ),
     }
 }
@@ -162,14 +164,14 @@ async fn login_with_token(
                 locale,
                 StatusCode::FORBIDDEN,
                 to,
-                Some(&render_message(&why)),
+                Some(&render_denial(locale, &why)),
             )
         }
         Err(AdmissionError::Unavailable(why)) => render_login_form(
             locale,
             StatusCode::SERVICE_UNAVAILABLE,
             to,
-            Some(&render_message(&why)),
+            Some(&render_unavailable(locale, &why)),
         ),
     }
 }
@@ -205,7 +207,7 @@ pub(super) async fn continue_session(
         }
         Err(AdmissionError::Unavailable(why)) => {
             let status = StatusCode::SERVICE_UNAVAILABLE;
-            render_login_form(locale, status, to, Some(&render_message(&why)))
+            render_login_form(locale, status, to, Some(&render_unavailable(locale, &why)))
         }
     }
 }
@@ -329,6 +331,7 @@ fn render_login_form(
         }
         form.tile.stack.narrow method="post" action="/login" {
             input type="hidden" name="to" value=(to);
+            input type="hidden" name="form" value=(uuid::Uuid::new_v4().to_string());
             ol.steps {
                 li.stack {
                     p { (locale.run_on_a_node()) }
@@ -358,6 +361,15 @@ fn render_logout_form(locale: Locale) -> Markup {
             form method="post" action="/logout" { button.do { (locale.log_out()) } " " a href="/" { (locale.stay_logged_in()) } }
         }
     }
+}
+
+/// Renders why a code or token was refused. The daemon's reason is in English, so other languages get their own first.
+fn render_denial(locale: Locale, why: &str) -> Markup {
+    html! { @if locale != Locale::En { (locale.login_denied()) " " } (render_message(why)) }
+}
+
+fn render_unavailable(locale: Locale, why: &str) -> Markup {
+    html! { (locale.login_unavailable()) " " (render_message(why)) }
 }
 
 /// Renders an English message from the daemon, with commands in backticks shown as code.

@@ -12,6 +12,7 @@ mod login;
 pub mod parse;
 mod proxy;
 mod rate_limit;
+mod submissions;
 mod tls;
 
 #[cfg(test)]

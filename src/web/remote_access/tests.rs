@@ -123,6 +123,10 @@ async fn set_up(settings: &str) -> Fixture {
     let routes = Router::new()
         .route("/", get(csrf_probe).post(csrf_probe))
         .route("/metrics", get(csrf_probe))
+        .route(
+            "/theme",
+            get(async |request: WebRequest| request.theme.unwrap_or_default()),
+        )
         .route("/api/v1/events", get(async || "event data"))
         .route("/assets/{name}", get(async || "public asset"));
     let admission = Arc::new(AdmissionControl::new(&paths, &Default::default(), routes));
@@ -278,6 +282,41 @@ async fn login_code_is_exchanged_for_a_cookie_once() {
 }
 
 #[tokio::test]
+async fn a_form_that_is_submitted_twice_logs_in() {
+    let fixture = set_up("").await;
+    let code = fixture.daemon.login_codes.issue(&anna(), Mono::now());
+    let own = [("sec-fetch-site", "same-origin")];
+    for (form, is_admitted) in [("one", true), ("one", true), ("other", false), ("", false)] {
+        let response = fixture
+            .send(
+                CLIENT_IP,
+                "POST /login",
+                &own,
+                &format!("form={form}&code={code}"),
+            )
+            .await;
+        assert_eq!(!response.cookie.is_empty(), is_admitted, "{form}");
+    }
+}
+
+#[tokio::test]
+async fn the_theme_is_read_from_any_cookie_header() {
+    let fixture = set_up("").await;
+    let session = format!("__Host-systole={}", token(Scope::Read));
+    let cookies = [
+        ("cookie", session.as_str()),
+        ("cookie", "systole_theme=dark"),
+    ];
+    assert_eq!(
+        fixture
+            .send(CLIENT_IP, "GET /theme", &cookies, "")
+            .await
+            .text,
+        "dark"
+    );
+}
+
+#[tokio::test]
 async fn api_tokens_are_limited_to_their_scope() {
     let fixture = set_up("").await;
     let rejected = fixture.send(CLIENT_IP, "GET /", &[], "").await;
@@ -371,6 +410,10 @@ async fn each_rejection_names_its_limit() {
         fixture.send("192.0.2.8", &line, &[], "").await.status,
         StatusCode::OK
     );
+    let logged_in = fixture
+        .send(CLIENT_IP, "GET /", &[("authorization", &bearer)], "")
+        .await;
+    assert_eq!(logged_in.status, StatusCode::OK);
     // At the limit, a new event stream is rejected until an open one is closed.
     let mut open = Vec::new();
     let status = loop {

@@ -11,9 +11,8 @@ use super::components::{
 use super::forms::{FormFields, PageResponse};
 use super::layout::PageContent;
 use super::permissions::UiPermission;
-use super::plan::{
-    FormRejection, commit_change, describe_effect, render_diff, render_plan, reviewed_plan,
-};
+use super::plan::{FormRejection, describe_effect, render_diff, render_plan, reviewed_plan};
+use super::progress::commit_change;
 use super::snapshot::PageContext;
 use crate::i18n::Locale;
 use crate::terms::{CrmExit, Role, span};
@@ -34,6 +33,9 @@ const DEFAULT_LIFETIME: &str = "30m";
 /// Seconds after which an unconfirmed configuration change is rolled back.
 pub(super) const CONFIRM_TIMEOUT_S: u64 = 300;
 
+/// The value of `confirm` while another change occupies the automatic rollback, so that the user could not choose.
+const WHEN_POSSIBLE: &str = "when-possible";
+
 /// The actions on a selection of resources.
 pub(super) const BULK_ACTIONS: [UiActionKind; 6] = [
     UiActionKind::Start,
@@ -51,8 +53,7 @@ pub(super) enum ActionTarget {
     Node(String),
     /// The resources that the form names in its `id` fields.
     Selection,
-    /// The number of a configuration change. A rollback restores the configuration as it was just
-    /// after that change.
+    /// The number of a configuration change.
     Change(u64),
 }
 
@@ -78,10 +79,11 @@ pub(crate) enum UiActionKind {
     /// The confirmation that a lost node is off.
     ConfirmOff,
     Rollback,
+    Undo,
 }
 
 impl UiActionKind {
-    const ALL: [UiActionKind; 16] = [
+    const ALL: [UiActionKind; 17] = [
         UiActionKind::Move,
         UiActionKind::Switchover,
         UiActionKind::Ban,
@@ -98,6 +100,7 @@ impl UiActionKind {
         UiActionKind::Fence,
         UiActionKind::ConfirmOff,
         UiActionKind::Rollback,
+        UiActionKind::Undo,
     ];
 
     /// Returns the action's URL path segment.
@@ -119,6 +122,7 @@ impl UiActionKind {
             Self::Fence => "fence",
             Self::ConfirmOff => "confirm-off",
             Self::Rollback => "rollback",
+            Self::Undo => "undo",
         }
     }
 
@@ -210,6 +214,9 @@ impl UiAction {
             ActionTarget::Change(number) if self.kind == UiActionKind::Rollback => {
                 ChangeRequest::Rollback { number: *number }
             }
+            ActionTarget::Change(number) if self.kind == UiActionKind::Undo => {
+                ChangeRequest::Undo { number: *number }
+            }
             ActionTarget::Selection if BULK_ACTIONS.contains(&self.kind) => {
                 let one = |id: &str| {
                     Self {
@@ -297,22 +304,25 @@ pub(super) fn render_buttons(
     let mut reasons: Vec<Markup> = Vec::new();
     let mut buttons = Vec::new();
     for kind in kinds {
-        if let Err(why) = context.check_permission(kind.required_permission()) {
+        let action = UiAction {
+            target: target.clone(),
+            kind: *kind,
+        };
+        let change = action.change(&FormFields::new(
+            vec![("for".to_owned(), "usual".to_owned())],
+            false,
+        ));
+        let permitted = context.check_permission(kind.required_permission());
+        if let Err(why) =
+            permitted.and_then(|()| change.iter().try_for_each(|it| context.check_role(it)))
+        {
             if !reasons.iter().any(|known| known.0 == why.0) {
                 reasons.push(why);
             }
             continue;
         }
-        let action = UiAction {
-            target: target.clone(),
-            kind: *kind,
-        };
         let text = context.locale.action_label(*kind);
-        let default_fields = FormFields::new(vec![("for".to_owned(), "usual".to_owned())], false);
-        let command = action
-            .change(&default_fields)
-            .map(|it| it.command_line())
-            .unwrap_or_default();
+        let command = change.map(|it| it.command_line()).unwrap_or_default();
         buttons.push(match context.check_allowed(kind.required_permission()) {
             Ok(()) => action_button(&text, &command, &action.path()),
             Err(why) => {
@@ -394,18 +404,20 @@ pub(super) fn handle_request(
         _ => reviewed_plan(locale, form),
     };
     let rejection = match check_confirmation() {
-        Ok(mark) => match commit_change(context, change.clone(), commit_options(form, mark)) {
-            Ok(_) if action.kind == UiActionKind::RemoveService => {
-                return Ok(PageResponse::Redirect("/resources".into()));
+        Ok(mark) => {
+            match commit_change(context, change.clone(), commit_options(context, form, mark)) {
+                Ok(()) if action.kind == UiActionKind::RemoveService => {
+                    return Ok(PageResponse::Redirect("/resources".into()));
+                }
+                Ok(()) => return Ok(PageResponse::Redirect(action.target_path())),
+                Err(CommitRejection::Otherwise(plan)) => {
+                    let rejection = FormRejection::new(CrmExit::OLD, locale.plan_changed());
+                    let content = page(context, Ok(&plan), Some(rejection));
+                    return Ok(PageResponse::Page(StatusCode::CONFLICT, content));
+                }
+                Err(rejection) => FormRejection::from_commit(locale, &rejection),
             }
-            Ok(_) => return Ok(PageResponse::Redirect(action.target_path())),
-            Err(CommitRejection::Otherwise(plan)) => {
-                let rejection = FormRejection::new(CrmExit::OLD, locale.plan_changed());
-                let content = page(context, Ok(&plan), Some(rejection));
-                return Ok(PageResponse::Page(StatusCode::CONFLICT, content));
-            }
-            Err(CommitRejection::Failed(failure)) => FormRejection::from(&failure),
-        },
+        }
         Err(rejection) => rejection,
     };
     let (planned, status) = (compute_plan(context), rejection.status);
@@ -415,13 +427,19 @@ pub(super) fn handle_request(
 
 /// Returns the commit options from the form.
 pub(super) fn commit_options(
+    context: &PageContext,
     form: &FormFields,
     mark: systole_admin::change::Mark,
 ) -> CommitOptions {
+    let rolls_back = match form.get("confirm") {
+        Some(WHEN_POSSIBLE) => context.status().trial.is_none(),
+        choice => choice.is_some(),
+    };
     CommitOptions {
         shown: Some(mark),
         comment: form.get("comment").map(str::to_owned),
-        confirm_within_s: form.get("confirm").map(|_| CONFIRM_TIMEOUT_S),
+        confirm_within_s: rolls_back.then_some(CONFIRM_TIMEOUT_S),
+        ..CommitOptions::default()
     }
 }
 
@@ -498,7 +516,7 @@ fn render_form(
         Some(rejection) => Err(rejection),
         None => planned.map_err(FormRejection::from),
     };
-    let is_deferred = planned.is_ok_and(|plan| plan.move_obstacle.is_some());
+    let is_deferred = planned.is_ok_and(|plan| plan.obstacle.is_some() && action.kind.is_move());
     let (style, sentence, reason) = match preview {
         // The reason is among the plan's notes.
         Ok(_) if is_deferred => {
@@ -515,7 +533,7 @@ fn render_form(
             let (health, sentence) =
                 describe_effect(locale, &action.preview_subject(locale, form), plan);
             let reason =
-                action_help(locale, action).map(|it| SourcedText::Localized(it.to_owned()));
+                action_help(locale, action, plan).map(|it| SourcedText::Localized(it.to_owned()));
             (health.into(), sentence, reason)
         }
         Err(it) => (StatusStyle::UNKNOWN, html! { (it.sentence) }, it.help),
@@ -532,8 +550,9 @@ fn render_form(
             div.stack #plan {
                 @if let Ok(plan) = planned {
                     (render_plan(locale, plan))
-                    @if action.kind == UiActionKind::Rollback { h2 { (locale.configuration_diff()) } (render_diff(&plan.diff)) }
-                    @if action.kind == UiActionKind::Rollback { (render_commit_fields(context, form)) }
+                    @if matches!(action.target, ActionTarget::Change(_)) {
+                        h2 { (locale.configuration_diff()) } (render_diff(&plan.diff)) (render_commit_fields(context, form))
+                    }
                     p { (shell_command(&plan.command)) }
                 }
                 @if let Err(why) = &allowed { p { small { (why) } } }
@@ -548,12 +567,12 @@ fn render_form(
 }
 
 /// Returns a short explanation of the action for first-time users.
-fn action_help(locale: Locale, action: &UiAction) -> Option<&'static str> {
+fn action_help(locale: Locale, action: &UiAction, plan: &Plan) -> Option<&'static str> {
     Some(match (action.kind, &action.target) {
         (UiActionKind::Fence, _) => locale.fencing_help(),
 
         (UiActionKind::Switchover, _) => locale.switchover_help(),
-        (UiActionKind::Standby, _) => locale.standby_help(),
+        (UiActionKind::Standby, _) if plan.may_power_off => locale.standby_help(),
         (UiActionKind::Maintenance, ActionTarget::Node(_)) => locale.node_maintenance_help(),
         (UiActionKind::Maintenance, _) => locale.maintenance_help(),
         (UiActionKind::Cleanup, _) => locale.cleanup_help(),
@@ -625,6 +644,7 @@ pub(super) fn render_commit_fields(context: &PageContext, form: &FormFields) -> 
         context.locale,
         context.check_allowed(UiPermission::ConfigureWithRollback),
     );
+    let is_occupied = allowed.is_ok() && context.status().trial.is_some();
     let allowed = allowed.and(match &context.status().trial {
         Some(pending) => Err(html! { (locale.rollback_in_use(pending.number)) }),
         None => Ok(()),
@@ -635,6 +655,7 @@ pub(super) fn render_commit_fields(context: &PageContext, form: &FormFields) -> 
     let confirm = form.raw_text("comment").is_none() || form.get("confirm").is_some();
     html! {
         label.field { (locale.comment()) " " input name="comment" size="40" value=(form.get("comment").unwrap_or_default()); }
+        @if is_occupied && confirm { input type="hidden" name="confirm" value=(WHEN_POSSIBLE); }
         label.choice {
             input type="checkbox" name="confirm" value="yes" checked[confirm && allowed.is_ok()] disabled[allowed.is_err()];
             (locale.roll_back_automatically(CONFIRM_TIMEOUT_S / 60))

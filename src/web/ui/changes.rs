@@ -54,6 +54,7 @@ fn render_summary(locale: Locale, entry: &HistoryEntry) -> Markup {
     html! {
         @if entry.comment.is_empty() {
             @for (at, it) in objects.enumerate() { @if at > 0 { (locale.list_separator()) } (isolated_name(&it.to_string())) }
+            @if let Some(switch) = entry.switch() { " " code { (switch) } }
             @if entry.objects.len() > MAX_NAMED_OBJECTS { (locale.list_separator()) (locale.more_objects(entry.objects.len() - MAX_NAMED_OBJECTS)) }
         } @else { (isolated_name(&entry.comment)) }
     }
@@ -94,8 +95,8 @@ pub(super) fn render_detail(
     };
     let rollback = html! {
         @if before.is_some() {
-            h3 { (locale.before_this_change()) }
-            (render_buttons(context, &ActionTarget::Change(number - 1), &[UiActionKind::Rollback]))
+            h3 { (locale.only_this_change()) }
+            (render_buttons(context, &ActionTarget::Change(number), &[UiActionKind::Undo]))
         }
         @if after.is_some() && !is_newest {
             h3 { (locale.after_this_change()) }

@@ -76,6 +76,17 @@ pub(super) fn render_view(locale: Locale, all: &[MonitoredCluster]) -> PageConte
             DashboardHealth::Bad,
             locale.the_cluster_is_down().to_owned(),
         ),
+        (_, 0, 1..)
+            if all
+                .iter()
+                .all(|it| it.unreachable.is_none() || it.rejects_token())
+                && all.iter().any(MonitoredCluster::rejects_token) =>
+        {
+            (
+                DashboardHealth::Unsure,
+                locale.a_token_is_rejected().to_owned(),
+            )
+        }
         (1, 0, 1) => (
             DashboardHealth::Unsure,
             locale.cluster_not_responding().to_owned(),
@@ -114,7 +125,12 @@ fn render_row(locale: Locale, health: DashboardHealth, it: &MonitoredCluster) ->
             td {
                 @match &it.unreachable {
                     Some((since_s, why)) => {
-                        (status_badge(health, locale.not_responding_since(&render_time(*since_s, "short"))))
+                        @let since = render_time(*since_s, "short");
+                        @match last_response {
+                            _ if it.rejects_token() => (status_badge(health, locale.token_rejected())),
+                            Some(_) => (status_badge(health, locale.not_responding_since(&since))),
+                            None => (status_badge(health, locale.not_responding_since_at_least(&since))),
+                        }
                         " " small { (crm_message(why)) }
                     }
                     None => (status_badge(health, sentence.map_or(locale.checking(), String::as_str))),

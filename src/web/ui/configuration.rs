@@ -1,24 +1,22 @@
 //! The configuration editor. It previews a change as the user types, shows errors at their
-//! position, and shows concurrent changes by other users.
+//! position, and merges it with concurrent changes by other users.
 
 use std::ops::Range;
 
 use axum::http::StatusCode;
 use maud::{Markup, html};
-use similar::TextDiff;
 
 use super::actions::{commit_options, render_commit_fields};
 use super::changes::{author_name, render_table};
-use super::components::{SourcedText, StatusStyle, crm_message, isolated_name, render_icon, tile};
+use super::components::{SourcedText, StatusStyle, crm_message, render_icon, tile};
 use super::forms::{FormFields, PageResponse};
 use super::layout::{PageContent, capitalize, to_headline as headline_of};
-use super::merge::three_way_merge;
 use super::objects::render_tabs;
 use super::permissions::UiPermission;
 use super::plan::{
-    FormRejection, commit_change, describe_effect, failure_http_status, render_diff, render_plan,
-    reviewed_plan,
+    FormRejection, describe_effect, failure_http_status, render_diff, render_plan, reviewed_plan,
 };
+use super::progress::commit_change;
 use super::snapshot::PageContext;
 use crate::cib::Cib;
 use crate::i18n::Locale;
@@ -27,14 +25,14 @@ use crate::rpc::AdminRequest;
 use crate::terms::CrmExit;
 use crate::xml::Element;
 use systole_admin::analysis::dashboard::DashboardHealth;
-use systole_admin::change::{ChangeRequest, CommitRejection, Plan, config_version, plan};
+use systole_admin::change::{ChangeRequest, Plan, config_version, plan};
 use systole_admin::failure::Failure;
 use systole_admin::masking::masker_for;
 use systole_admin::ops::config_history::{
     HistoryEntry, configuration_after, fetch_entries, fetch_entry,
 };
 use systole_admin::ops::load::{InputFormat, LoadMode};
-use systole_admin::show::changes::{masked_diff, masked_text};
+use systole_admin::show::changes::masked_text;
 
 /// Number of recent changes listed.
 const RECENT_CHANGES: usize = 25;
@@ -54,20 +52,11 @@ enum DraftCheck {
     /// The text has not been edited.
     Untouched,
     /// The text is valid and has this plan.
-    Valid(Box<Plan>, Vec<String>),
+    Valid(Box<Plan>),
     /// The text is invalid.
     Invalid(Failure),
-    /// The configuration has changed in the meantime.
-    Conflict(ConcurrentChanges),
-}
-
-/// Concurrent changes by other users.
-struct ConcurrentChanges {
-    entries: Vec<HistoryEntry>,
-    theirs: String,
-    yours: String,
-    /// Whether the base configuration of the edit is still retained.
-    can_merge: bool,
+    /// The configuration that the text is based on is no longer retained.
+    Outdated,
 }
 
 /// Renders the editor, or commits the submitted text.
@@ -84,7 +73,7 @@ pub(super) fn handle_request(
         };
         return Ok(render_page(context, form, &draft, &DraftCheck::Untouched, None)?.into());
     };
-    let mut draft = EditorDraft {
+    let draft = EditorDraft {
         text,
         version: version.to_owned(),
         is_changed: true,
@@ -98,24 +87,17 @@ pub(super) fn handle_request(
             return Ok(PageResponse::Page(status, content));
         }
     };
-    let is_newest = |draft: &EditorDraft| draft.version == config_version(&newest);
-    let mut notes = Vec::new();
-    if form.get("merge").is_some() && !is_newest(&draft) {
-        notes = rebase_draft(context, &mut draft, &newest)?;
-    }
-    if !is_newest(&draft) {
-        let check = DraftCheck::Conflict(find_concurrent_changes(context, &draft, &newest)?);
-        let content = render_page(context, form, &draft, &check, None)?;
-        let status = match form.is_submission {
-            true => StatusCode::PRECONDITION_FAILED,
-            false => StatusCode::OK,
-        };
-        return Ok(PageResponse::Page(status, content));
-    }
-    let change = ChangeRequest::Text {
-        text: draft.text.clone(),
-        language: Some(InputFormat::Crm),
-        how: LoadMode::Replace,
+    let Some(base) = configuration_at(context, &draft.version, &newest)? else {
+        let content = render_page(context, form, &draft, &DraftCheck::Outdated, None)?;
+        return Ok(PageResponse::Page(StatusCode::PRECONDITION_FAILED, content));
+    };
+    let change = ChangeRequest::Based {
+        base,
+        change: Box::new(ChangeRequest::Text {
+            text: draft.text.clone(),
+            language: Some(InputFormat::Crm),
+            how: LoadMode::Replace,
+        }),
     };
     let mut rejection = None;
     if form.is_submission {
@@ -126,25 +108,16 @@ pub(super) fn handle_request(
                 CrmExit::OLD,
                 locale.text_edited_after_preview(),
             )),
-            Ok(mark) => match commit_change(context, change.clone(), commit_options(form, mark)) {
-                Ok(_) => return Ok(PageResponse::Redirect("/configuration".to_owned())),
-                Err(CommitRejection::Otherwise(_)) => Some(FormRejection::new(
-                    CrmExit::OLD,
-                    locale.cluster_state_changed(),
-                )),
-                Err(CommitRejection::Failed(failure)) => Some(FormRejection::from(&failure)),
-            },
+            Ok(mark) => {
+                match commit_change(context, change.clone(), commit_options(context, form, mark)) {
+                    Ok(()) => return Ok(PageResponse::Redirect("/configuration".to_owned())),
+                    Err(rejection) => Some(FormRejection::from_commit(locale, &rejection)),
+                }
+            }
         };
-        // Another user committed a change while this one was being processed.
-        let newest = context.user_access().cib().unwrap_or(newest);
-        if draft.version != config_version(&newest) {
-            let check = DraftCheck::Conflict(find_concurrent_changes(context, &draft, &newest)?);
-            let content = render_page(context, form, &draft, &check, None)?;
-            return Ok(PageResponse::Page(StatusCode::PRECONDITION_FAILED, content));
-        }
     }
     let check = match plan(&mut *context.user_access(), &change) {
-        Ok(plan) => DraftCheck::Valid(Box::new(plan), notes),
+        Ok(plan) => DraftCheck::Valid(Box::new(plan)),
         Err(failure) => DraftCheck::Invalid(with_position(failure, &draft.text)),
     };
     // If nothing was rejected, the user only asked to validate the text.
@@ -187,81 +160,32 @@ fn configuration_text(cib: &Cib) -> String {
         .unwrap_or_default()
 }
 
-/// Returns the configuration on which an edit is based, if it is still retained. Also returns the
-/// changes made since that version.
-fn base_and_changes_since(
+/// Returns the configuration of this version, if it is still retained.
+fn configuration_at(
     context: &PageContext,
     version: &str,
-) -> Result<(Option<Element>, Vec<HistoryEntry>), Failure> {
+    newest: &Cib,
+) -> Result<Option<Element>, Failure> {
+    let epochs =
+        |version: &str| Vec::from_iter(version.split('.').take(2).map(|it| it.parse::<u64>().ok()));
+    if epochs(version) >= epochs(&config_version(newest)) {
+        return Ok(newest
+            .configuration()
+            .filter(|_| version == config_version(newest))
+            .cloned());
+    }
     let access = &mut *context.user_access();
-    let mut all = fetch_entries(
+    let all = fetch_entries(
         access,
         AdminRequest::Log {
             last: RETAINED_VERSIONS,
         },
     )?;
-    let is_base = |entry: &HistoryEntry| {
-        let rest = entry.version.strip_prefix(version);
-        rest.is_some_and(|rest| rest.starts_with('.'))
-    };
-    let Some(at) = all.iter().rposition(is_base) else {
-        return Ok((None, all));
-    };
-    let later = all.split_off(at + 1);
-    let number = all[at].number;
-    let base = fetch_entry(access, number).ok();
-    let base = base.and_then(|entry| configuration_after(&entry).ok());
-    Ok((base, later))
-}
-
-fn find_concurrent_changes(
-    context: &PageContext,
-    draft: &EditorDraft,
-    newest: &Cib,
-) -> Result<ConcurrentChanges, Failure> {
-    let (base, entries) = base_and_changes_since(context, &draft.version)?;
-    let Some(base) = base else {
-        return Ok(ConcurrentChanges {
-            entries,
-            theirs: String::new(),
-            yours: String::new(),
-            can_merge: false,
-        });
-    };
-    let secrets = context.secrets();
-    let theirs = newest
-        .configuration()
-        .map(|it| masked_diff(&secrets, &base, it));
-    let base = masked_text(&secrets, &base);
-    let yours = TextDiff::from_lines(base.as_str(), draft.text.as_str());
-    Ok(ConcurrentChanges {
-        entries,
-        theirs: theirs.unwrap_or_default(),
-        yours: yours.unified_diff().context_radius(1).to_string(),
-        can_merge: true,
-    })
-}
-
-/// Rebases the user's text onto the latest configuration. Returns notes about conflicts.
-fn rebase_draft(
-    context: &PageContext,
-    draft: &mut EditorDraft,
-    newest: &Cib,
-) -> Result<Vec<String>, Failure> {
-    let (Some(base), _) = base_and_changes_since(context, &draft.version)? else {
-        return Ok(Vec::new());
-    };
-    let merged = three_way_merge(
-        &masked_text(&context.secrets(), &base),
-        &draft.text,
-        &configuration_text(newest),
-    );
-    draft.text = merged.text;
-    draft.version = config_version(newest);
-    let merged = merged.conflicts.iter();
-    Ok(merged
-        .map(|what| context.locale.merge_conflict(what))
-        .collect())
+    // The epoch can also rise without a change.
+    let found = all
+        .iter()
+        .rfind(|it| epochs(&it.version) <= epochs(version));
+    Ok(found.and_then(|it| configuration_after(&fetch_entry(access, it.number).ok()?).ok()))
 }
 
 fn render_page(
@@ -272,12 +196,17 @@ fn render_page(
     rejection: Option<FormRejection>,
 ) -> Result<PageContent, Failure> {
     let locale = context.locale;
-    let log = fetch_entries(
-        &mut context.access,
-        AdminRequest::Log {
-            last: RECENT_CHANGES,
-        },
-    )?;
+    let listed = form
+        .get("changes")
+        .and_then(|it| it.parse().ok())
+        .unwrap_or(RECENT_CHANGES);
+    let log = fetch_entries(&mut context.access, AdminRequest::Log { last: listed })?;
+    let history = html! {
+        (render_table(locale, &log))
+        @if log.len() == listed && log.first().is_some_and(|it| it.number > 1) {
+            p { a href=(format!("/configuration?changes={}#changes", listed + 4 * RECENT_CHANGES)) { (locale.older_changes()) } }
+        }
+    };
     let last = log.last();
     let (health, sentence, reasons) = headline(locale, check, rejection, last);
     let style = StatusStyle::from(health);
@@ -289,12 +218,12 @@ fn render_page(
         context.check_allowed(UiPermission::Configure),
         context.check_permission(UiPermission::Configure).is_ok(),
     );
-    let ready = matches!(check, DraftCheck::Valid(plan, _) if !plan.is_noop()) && allowed.is_ok();
+    let ready = matches!(check, DraftCheck::Valid(plan) if !plan.is_noop()) && allowed.is_ok();
     let planned = html! {
         section.tile.stack #plan aria-label=(locale.plan()) {
-            (render_check_result(locale, check, error_position.as_ref(), form))
-            @if has_permission && matches!(check, DraftCheck::Valid(plan, _) if !plan.is_noop()) { (render_commit_fields(context, form)) }
-            @else if !matches!(check, DraftCheck::Conflict(_)) { (hidden_commit_fields(form)) }
+            (render_check_result(locale, check, error_position.as_ref()))
+            @if has_permission && matches!(check, DraftCheck::Valid(plan) if !plan.is_noop()) { (render_commit_fields(context, form)) }
+            @else { (hidden_commit_fields(form)) }
             input type="hidden" name="seen" value=(digest_of(draft));
             @if let Err(why) = &allowed { p { small { (why) } } }
             p.row {
@@ -325,7 +254,7 @@ fn render_page(
             input type="hidden" name="version" value=(draft.version);
             div.cols { div.col { (left) } div.col.beside { (planned) } }
         }
-        (tile("changes", locale.change_history(), "crm cib log", &render_table(locale, &log)))
+        (tile("changes", locale.change_history(), "crm cib log", &history))
     };
     Ok(PageContent::form(locale.configuration().to_owned(), body))
 }
@@ -354,10 +283,9 @@ fn headline(
             let how = SourcedText::Localized(locale.editor_help().to_owned());
             (DashboardHealth::Ok, html! { (sentence) }, vec![how])
         }
-        DraftCheck::Valid(plan, notes) => {
+        DraftCheck::Valid(plan) => {
             let (health, sentence) = describe_effect(locale, &html! { (locale.this()) }, plan);
-            let notes = notes.iter().cloned().map(SourcedText::Localized);
-            (health, sentence, notes.chain([nothing_yet]).collect())
+            (health, sentence, vec![nothing_yet])
         }
         DraftCheck::Invalid(failure) => {
             let sentence = match failure.source.as_ref().map(locate_error) {
@@ -366,17 +294,11 @@ fn headline(
             };
             (DashboardHealth::Warn, sentence, vec![nothing_yet])
         }
-        DraftCheck::Conflict(concurrent) => {
-            let sentence = match concurrent.entries.last() {
-                Some(last) => locale.conflict_with_user(&author_name(locale, last), last.number),
-                None => locale.conflict_with_unknown_user().to_owned(),
-            };
-            (
-                DashboardHealth::Warn,
-                html! { (sentence) },
-                vec![nothing_yet],
-            )
-        }
+        DraftCheck::Outdated => (
+            DashboardHealth::Warn,
+            html! { (locale.cannot_merge()) },
+            vec![nothing_yet],
+        ),
     }
 }
 
@@ -384,16 +306,15 @@ fn render_check_result(
     locale: Locale,
     check: &DraftCheck,
     error_position: Option<&ErrorPosition>,
-    form: &FormFields,
 ) -> Markup {
     match check {
         DraftCheck::Untouched => {
             html! { h2 { (locale.preview_heading()) } p { (locale.this_changes_nothing()) } }
         }
-        DraftCheck::Valid(plan, _) if plan.is_noop() => {
+        DraftCheck::Valid(plan) if plan.is_noop() => {
             html! { h2 { (locale.preview_heading()) } p { (locale.this_changes_nothing()) } }
         }
-        DraftCheck::Valid(plan, _) => {
+        DraftCheck::Valid(plan) => {
             html! { (render_plan(locale, plan)) h2 { (locale.configuration_diff()) } (render_diff(&plan.diff)) }
         }
         DraftCheck::Invalid(failure) => html! {
@@ -412,21 +333,7 @@ fn render_check_result(
                 }
             }
         },
-        DraftCheck::Conflict(it) => html! {
-            h2 { (locale.their_changes()) }
-            @for entry in &it.entries {
-                p { (locale.change_by(entry.number, &isolated_name(&author_name(locale, entry)))) @if !entry.comment.is_empty() { ": " q { (isolated_name(&entry.comment)) } } }
-            }
-            (hidden_commit_fields(form))
-            @if it.can_merge {
-                (render_diff(&it.theirs))
-                h2 { (locale.your_changes()) }
-                (render_diff(&it.yours))
-                p { button name="merge" value="yes" formaction="/configuration/plan" formnovalidate { (locale.merge_both()) } }
-            } @else {
-                p { (locale.cannot_merge()) }
-            }
-        },
+        DraftCheck::Outdated => html! {},
     }
 }
 

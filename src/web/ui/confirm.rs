@@ -38,7 +38,18 @@ pub(super) fn confirm_or_revert(
                 context.locale.other_change_pending(),
             ));
         }
-        resolve_unconfirmed_change(&mut *context.user_access(), keep, "")?;
+        match (
+            resolve_unconfirmed_change(&mut *context.user_access(), keep, ""),
+            pending,
+        ) {
+            // The preview names what depends on the change.
+            (Err(failure), Some(number)) if failure.exit == CrmExit::UNSAFE => {
+                return Ok(PageResponse::Redirect(format!(
+                    "/configuration/changes/{number}/undo"
+                )));
+            }
+            (result, _) => drop(result?),
+        }
     }
     Ok(PageResponse::Redirect(back))
 }

@@ -105,8 +105,19 @@ impl PageContent {
     }
 }
 
-/// Capitalizes the first letter.
+/// Capitalizes a message, unless it may begin with a name, whose case matters.
 pub(super) fn capitalize(text: &str) -> String {
+    const FIRST_WORDS: &str = "a add all an another cannot check choose create expected failed fencing for if in it its \
+        no none not nothing omit only permission review run see set the there these this to unknown use";
+    let word = text.split([' ', ':', ',']).next().unwrap_or_default();
+    match FIRST_WORDS.split(' ').any(|it| it == word) {
+        true => capitalize_any(text),
+        false => text.to_owned(),
+    }
+}
+
+/// Capitalizes the first letter.
+pub(super) fn capitalize_any(text: &str) -> String {
     let mut characters = text.chars();
     let first = characters.next().into_iter().flat_map(char::to_uppercase);
     first.chain(characters).collect()
@@ -265,7 +276,7 @@ fn render_header(
         @if let Some(context) = context {
             @let user = isolated_name(&context.caller.user);
             @let user = request.token_name().map(|name| locale.user_with_token(&user, &isolated_name(&name))).unwrap_or(user);
-            button.script type="button" popovertarget="me" { (user) }
+            button.script.user type="button" popovertarget="me" { span { (user) } }
             div.me #me popover {
                 p { (locale.logged_in_as(&user)) }
                 fieldset.row {

@@ -17,13 +17,13 @@ mod forms;
 mod incident;
 mod layout;
 mod load_balancer;
-mod merge;
 mod node;
 mod objects;
 mod overview;
 mod peer_links;
 mod permissions;
 mod plan;
+mod progress;
 mod report;
 mod resource;
 mod resource_list;
@@ -251,6 +251,7 @@ struct UiState {
     metrics: Arc<Mutex<Metrics>>,
     forecast_cache: ForecastCache,
     clusters: Arc<ClusterMonitor>,
+    hub: Arc<SubscriberHub>,
     socket: PathBuf,
 }
 
@@ -265,6 +266,7 @@ pub(super) fn routes(
         metrics: Arc::clone(metrics),
         forecast_cache: ForecastCache::new(Arc::clone(hub)),
         clusters: Arc::clone(clusters),
+        hub: Arc::clone(hub),
         socket: paths.socket.clone(),
     });
     Router::new()
@@ -371,6 +373,8 @@ async fn handle_page(
         let mut context = PageContext::new(snapshot, forecast, &state.socket, caller, connect);
         (context.log_entries, context.locale) = (log_entries, web_request.locale);
         (context.scope, context.readable_cib) = (scope, readable_cib);
+        let hub = Arc::clone(&state.hub);
+        context.notify = Arc::new(move || hub.notify());
         if context.readable_cib.is_none() {
             context.clusters = state.clusters.all();
         }
@@ -385,6 +389,7 @@ async fn handle_page(
         if !matches!(view, View::Action(_) | View::Objects(ObjectRoute::Staged)) {
             content.body = html! { (objects::render_staged_banner(&context)) (content.body) };
         }
+        content.body = html! { (progress::render_banner(&context)) (content.body) };
         page_response(status, &web_request, Some(&context), content)
     });
     rendered.await.unwrap_or_else(|e| {

@@ -47,7 +47,7 @@ pub(super) fn render_links(request: &WebRequest, context: Option<&PageContext>) 
             @if ticket.is_some() {
                 button formaction=(format!("https://{host}{HANDOVER_PATH}")) { (isolated_name(it.name)) }
             } @else {
-                a href=(format!("https://{host}{path_and_query}")) { (isolated_name(it.name)) }
+                a href=(format!("https://{host}{}", locale.switch_path(path_and_query))) { (isolated_name(it.name)) }
             }
         }
     };
@@ -56,7 +56,7 @@ pub(super) fn render_links(request: &WebRequest, context: Option<&PageContext>) 
             (None, _) => p { (locale.page_on_other_nodes()) },
             (Some(_), Some(ticket)) => form method="post" {
                 input type="hidden" name="ticket" value=(ticket.0);
-                input type="hidden" name="to" value=(path_and_query);
+                input type="hidden" name="to" value=(locale.switch_path(path_and_query));
                 p { (locale.same_page_on(&links)) }
             },
             (Some(_), None) if request.is_remote() => p { (locale.same_page_on(&links)) },

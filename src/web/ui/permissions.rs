@@ -7,9 +7,11 @@ use uuid::Uuid;
 use super::components::crm_message;
 use super::snapshot::PageContext;
 use crate::cib::acl::{AccessLevel, Acl};
-use crate::cib::{Command, Op, Origin, Target};
+use crate::cib::edit::{configuration_of, with_configuration};
+use crate::cib::{Command, Op, Origin, Target, patch};
 use crate::fencer::Action;
 use crate::rpc::{AdminRequest, Scope, authorise};
+use systole_admin::change::{ChangeRequest, InMemoryCib, ResourceOperation};
 
 /// An operation that requires permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +84,47 @@ impl PageContext {
         Ok(())
     }
 
+    fn acl(&self) -> Option<Acl> {
+        let mut origin = Origin::default();
+        self.caller.set_origin(&mut origin, self.cib());
+        Acl::for_origin(self.cib(), &origin)
+    }
+
+    /// Returns a test of whether the user may write an object with this id, or a section with this tag.
+    pub(super) fn writable(&self) -> impl Fn(&str) -> bool + use<> {
+        let is_permitted = self.check_permission(UiPermission::Configure).is_ok();
+        let names = self.acl().map(|acl| acl.writable(self.cib().root()));
+        move |name| is_permitted && names.as_ref().is_none_or(|all| all.contains(name))
+    }
+
+    /// Checks that the user's role may write what an action changes.
+    ///
+    /// # Errors
+    /// The reason, as shown in place of the button.
+    pub(super) fn check_role(&self, change: &ChangeRequest) -> Result<(), Markup> {
+        let Some(acl) = self.acl() else { return Ok(()) };
+        let change = match change {
+            ChangeRequest::Resource {
+                id,
+                operation: ResourceOperation::Restart,
+            } => &ChangeRequest::Resource {
+                id: id.clone(),
+                operation: ResourceOperation::Stop,
+            },
+            other => other,
+        };
+        // The action's own page reports any other error.
+        let Ok(new) =
+            change.apply_to_copy(&mut InMemoryCib(self.cib().clone()), self.cib().clone())
+        else {
+            return Ok(());
+        };
+        let old = self.cib().root();
+        let new = with_configuration(old, configuration_of(new.root()));
+        acl.check(old, &new, &patch::diff(old, &new))
+            .map_err(|_| html! { (self.locale.role_forbids()) })
+    }
+
     /// Checks that the current user has permission for this operation. A user without permission
     /// sees no button.
     ///
@@ -104,10 +147,8 @@ impl PageContext {
         granted.map_err(|denied| crm_message(&format!("{denied}.")))?;
         // The check above lets any role request a change, so also check that the ACLs give this
         // user write access to something.
-        let mut origin = Origin::default();
-        self.caller.set_origin(&mut origin, self.cib());
         let root = self.cib().root();
-        match Acl::for_origin(self.cib(), &origin) {
+        match self.acl() {
             Some(acl)
                 if acl
                     .access_levels(root)

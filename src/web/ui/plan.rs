@@ -1,27 +1,19 @@
 //! Previews a change, and commits it if its plan is still the same.
 
-use std::sync::mpsc;
-use std::time::Duration;
-
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::components::{SourcedText, crm_message, resource_link};
 use super::forms::FormFields;
 use super::layout::{capitalize, to_headline};
-use super::snapshot::PageContext;
 use crate::i18n::Locale;
 use crate::terms::CrmExit;
 use systole_admin::analysis::dashboard::DashboardHealth;
-use systole_admin::change::{
-    ChangeRequest, CommitOptions, CommitOutcome, CommitRejection, Interrupted, Mark, Plan, commit,
-};
+use systole_admin::change::{CommitRejection, Interrupted, Mark, Plan};
 use systole_admin::failure::Failure;
 
 /// Maximum number of services named in a sentence.
 const MAX_NAMED_SERVICES: usize = 4;
-/// How long to wait for a commit. A slower one, such as a restart, continues in the background.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A rejection, shown on the page that made the request.
 pub(super) struct FormRejection {
@@ -40,6 +32,23 @@ impl FormRejection {
             status: exit_http_status(exit),
             sentence: SourcedText::Localized(sentence.into()),
             help: None,
+        }
+    }
+
+    /// Describes why a commit has not succeeded.
+    pub(super) fn from_commit(locale: Locale, rejection: &CommitRejection) -> Self {
+        match rejection {
+            CommitRejection::Otherwise(_) => {
+                Self::new(CrmExit::OLD, locale.cluster_state_changed())
+            }
+            CommitRejection::Failed(failure) => match failure.exit {
+                CrmExit::OLD => Self::new(CrmExit::OLD, locale.form_configuration_changed()),
+                CrmExit::INDETERMINATE | CrmExit::TIMEOUT => {
+                    Self::new(CrmExit::DISCONNECTED, locale.outcome_unknown())
+                        .with_hint(locale.outcome_unknown_help())
+                }
+                _ => Self::from(failure),
+            },
         }
     }
 
@@ -86,8 +95,12 @@ pub(super) fn describe_effect(
         None => locale.for_unknown_time().to_owned(),
     };
     let sentence = match (stopped.as_slice(), interrupted.as_slice()) {
+        ([], []) if plan.obstacle.is_some() => locale.is_deferred(subject),
         ([], []) if plan.is_noop() => {
             return (DashboardHealth::Meant, locale.changes_nothing(subject));
+        }
+        _ if plan.guard_rails.iter().any(|it| it.kind == "conflict") => {
+            locale.has_conflicts(subject)
         }
         ([], []) if !plan.guard_rails.is_empty() => locale.has_risks(subject),
         ([], []) => return (DashboardHealth::Ok, locale.interrupts_nothing(subject)),
@@ -195,30 +208,6 @@ pub(super) fn reviewed_plan(locale: Locale, form: &FormFields) -> Result<Mark, F
         version: version.to_owned(),
         digest: digest.to_owned(),
     })
-}
-
-/// Commits a change with the current user's permissions. Returns `None` if it is still in progress.
-pub(super) fn commit_change(
-    context: &PageContext,
-    change: ChangeRequest,
-    options: CommitOptions,
-) -> Result<Option<CommitOutcome>, CommitRejection> {
-    let (connect, (sender, receiver)) = (context.connect.clone(), mpsc::channel());
-    std::thread::spawn(move || {
-        let done = commit(&mut *connect(), &change, &options);
-        // If sending fails, the web request has already timed out. The user then sees the result on
-        // the affected object's page.
-        if let Err(late) = sender.send(done)
-            && let Err(CommitRejection::Failed(failure)) = late.0
-        {
-            let operation = change.command_line();
-            tracing::warn!(%operation, error = %failure, "`{operation}` failed after its web request had timed out: {failure}");
-        }
-    });
-    match receiver.recv_timeout(COMMIT_TIMEOUT) {
-        Ok(done) => done.map(Some),
-        Err(_) => Ok(None),
-    }
 }
 
 /// Returns the HTTP status for a failure.

@@ -57,7 +57,7 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
         (rsc == id || parts.contains(&rsc)) && !constraint.what.is_expired(now_s)
     };
     let moves: Vec<&MoveRecord> = moves.iter().filter(is_about).collect();
-    let moved = moves.iter().any(|constraint| constraint.what.rsc == id);
+    let moved = !moves.is_empty();
     let mut kinds = applicable_actions(row, facts.rscs[found].flags.maintenance, moved);
     kinds.extend(
         facts.rscs[found]
@@ -149,6 +149,9 @@ fn applicable_actions(
             UiActionKind::Restart,
             UiActionKind::Stop,
         ],
+        false if row.is_some_and(|row| row.mood != DashboardHealth::Meant) => {
+            vec![UiActionKind::Start, UiActionKind::Stop]
+        }
         false => vec![UiActionKind::Start],
     };
     kinds.extend(is_moved.then_some(UiActionKind::Clear));

@@ -47,6 +47,8 @@ pub(super) struct PageContext {
     pub(super) log_entries: Vec<EventLogEntry>,
     /// Opens cluster access with this user's permissions. All changes go through it.
     pub(super) connect: AccessFactory,
+    /// Makes the open pages refresh.
+    pub(super) notify: Arc<dyn Fn() + Send + Sync>,
 }
 
 /// A thread-safe factory for cluster access.
@@ -69,6 +71,7 @@ impl PageContext {
             clusters: Vec::new(),
             log_entries: Vec::new(),
             connect,
+            notify: Arc::new(|| ()),
             admin_group: snapshot.metrics.admin_group,
             dashboard: ClusterDashboard::build(&snapshot.cib, Some(&snapshot.status)),
             access: ReadOnlyAccess {

@@ -56,14 +56,15 @@ fn cib(history: &str) -> Cib {
 }
 
 fn page_context(history: &str, quorate: bool) -> PageContext {
-    let (cib, status) = (
-        cib(history),
-        ClusterStatus {
-            quorate,
-            name: HOSTILE_NAME.into(),
-            ..ClusterStatus::default()
-        },
-    );
+    context_of(cib(history), quorate)
+}
+
+fn context_of(cib: Cib, quorate: bool) -> PageContext {
+    let status = ClusterStatus {
+        quorate,
+        name: HOSTILE_NAME.into(),
+        ..ClusterStatus::default()
+    };
     let forecast = drill_each_node(&cib, None).expect("the drill succeeds");
     let metrics = MetricsResponse::default();
     let snapshot = DaemonSnapshot {
@@ -194,4 +195,68 @@ fn every_name_round_trips_through_a_url() {
     ] {
         assert_eq!(View::from_path(path), View::NotFound, "{path}");
     }
+}
+
+fn context_with(change: impl FnOnce(String) -> String, quorate: bool) -> PageContext {
+    let text = change(cib(&op("web", "start", 0)).root().to_string());
+    context_of(Cib::parse(&text, &Limits::STORED).unwrap(), quorate)
+}
+
+#[test]
+fn a_service_in_maintenance_counts_as_running() {
+    let maintenance = r#"<nvpair id="m" name="maintenance-mode" value="true"/><nvpair id="o1""#;
+    let mut context = context_with(|it| it.replace(r#"<nvpair id="o1""#, maintenance), true);
+    let html = View::Overview
+        .render(&mut context)
+        .unwrap()
+        .body
+        .into_string();
+    assert!(
+        html.contains("1 running") && !html.contains("on purpose"),
+        "{html}"
+    );
+}
+
+#[test]
+fn the_headline_gives_no_other_service_as_the_reason() {
+    let failure = r#"<transient_attributes id="1"><instance_attributes id="s"><nvpair id="f" name="fail-count-web#monitor_1000" value="1"/></instance_attributes></transient_attributes><lrm id="1">"#;
+    let down = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"/></resources>"#;
+    let context = context_with(
+        |it| {
+            it.replace(r#"<lrm id="1">"#, failure)
+                .replace("</resources>", down)
+        },
+        true,
+    );
+    let headline = choose_headline(Locale::En, &context.dashboard, true, "h1", None);
+    assert!(
+        headline.sentence.starts_with("db is not running")
+            && !format!("{:?}", headline.reason).contains("web"),
+        "{headline:?}"
+    );
+}
+
+#[test]
+fn a_role_that_cannot_read_the_status_is_promised_nothing() {
+    let context = context_with(|it| it, true);
+    let mut readable = context.cib().root().clone();
+    readable.retain_children(|it| !it.is("status"));
+    let Ok(super::PageResponse::Page(_, page)) =
+        super::restricted::render_view(&context, &Cib::new(readable), &View::Overview)
+    else {
+        panic!("no page");
+    };
+    assert_eq!(page.title, Locale::En.states_are_hidden());
+}
+
+#[test]
+fn names_keep_their_case() {
+    assert_eq!(
+        super::layout::to_headline("web cannot start"),
+        "web cannot start."
+    );
+    assert_eq!(
+        super::layout::to_headline("there is no web"),
+        "There is no web."
+    );
 }

@@ -27,7 +27,7 @@ use systole_admin::show::FencingHistoryView;
 
 /// Number of configuration changes requested.
 const MAX_CHANGES: usize = 500;
-/// Maximum number of incidents shown; `crm history log` has more.
+/// Number of incidents that each page adds.
 const MAX_INCIDENTS: usize = 40;
 /// Maximum number of events shown per incident.
 const MAX_EVENTS_PER_INCIDENT: usize = 40;
@@ -96,11 +96,27 @@ pub(super) fn render_view(
         (locale.as_text(), "crm history log"),
         (locale.decision_reasons(), "crm explain --transition"),
     ];
+    let pages: usize = form
+        .get("pages")
+        .and_then(|it| it.parse().ok())
+        .unwrap_or(1);
+    let limit = pages.saturating_mul(MAX_INCIDENTS);
+    let filters = form.pairs().filter(|it| it.0 != "pages");
+    let filters: String = filters
+        .map(|(name, value)| format!("&{}={}", percent_encode(name), percent_encode(&value)))
+        .collect();
+    let next_page = format!("/timeline?pages={}{filters}", pages.saturating_add(1));
+    // A permalink shows its incident whole.
+    let max_events = if form.get("whole").is_some() {
+        usize::MAX
+    } else {
+        MAX_EVENTS_PER_INCIDENT
+    };
     let body = html! {
         (render_headline(health.into(), &sentence, &reason))
         (render_filter_form(locale, &context.dashboard, form, &authors))
-        @for it in shown.iter().take(MAX_INCIDENTS) { (render_incident(locale, it)) }
-        @if shown.len() > MAX_INCIDENTS { section.tile { p { (locale.earlier_incidents_hidden(shown.len() - MAX_INCIDENTS)) } } }
+        @for it in shown.iter().take(limit) { (render_incident(locale, it, max_events)) }
+        @if shown.len() > limit { section.tile { p { a href=(next_page) { (locale.earlier_incidents_hidden(shown.len() - limit)) } } } }
         (commands_tile(locale, "more", locale.more_details(), &more))
     };
     Ok(PageContent::new(title, body))
@@ -201,15 +217,15 @@ fn render_filter_form(
                     @for author in authors { option value=(author) selected[form.get("by") == Some(author)] { (if *author == cluster { locale.the_cluster_itself() } else { *author }) } }
                 }
             }
-            label { (locale.since()) " " input type="datetime-local" name="since" value=(value("since")); }
-            label { (locale.until()) " " input type="datetime-local" name="until" value=(value("until")); }
+            label { (locale.since()) " " input type="datetime-local" step="1" name="since" value=(value("since")); }
+            label { (locale.until()) " " input type="datetime-local" step="1" name="until" value=(value("until")); }
             button { (locale.show()) }
-            small { "UTC" }
+            small.no-script { "UTC" }
         }
     }
 }
 
-fn render_incident(locale: Locale, it: &Incident) -> Markup {
+fn render_incident(locale: Locale, it: &Incident, max_events: usize) -> Markup {
     let (from, until) = (it.start_ms(), it.end_ms());
     // A time axis would mislead if times are known only to the second.
     let exact = it.events.iter().filter(|it| !it.is_approximate).count() > 1;
@@ -217,7 +233,7 @@ fn render_incident(locale: Locale, it: &Incident) -> Markup {
     let second = |ms: i64| DateTime::from_epoch(ms).to_string().replace(' ', "T");
     let id = format!("at-{from}");
     let link = format!(
-        "/timeline?since={}&until={}",
+        "/timeline?since={}&until={}&whole=yes",
         percent_encode(second(from.div_euclid(1000)).trim_end_matches('Z')),
         percent_encode(second(until.div_euclid(1000) + 1).trim_end_matches('Z'))
     );
@@ -243,10 +259,10 @@ fn render_incident(locale: Locale, it: &Incident) -> Markup {
                         }
                     }
                     tbody {
-                        @for event in it.events.iter().take(MAX_EVENTS_PER_INCIDENT) { (render_row(locale, event, exact.then_some((from, duration_ms)))) }
+                        @for event in it.events.iter().take(max_events) { (render_row(locale, event, exact.then_some((from, duration_ms)))) }
                     }
                 }
-                @if it.events.len() > MAX_EVENTS_PER_INCIDENT { p { (locale.and_more(it.events.len() - MAX_EVENTS_PER_INCIDENT)) } }
+                @if it.events.len() > max_events { p { a href=(link) { (locale.and_more(it.events.len() - max_events)) } } }
             }
             p.row {
                 a href=(link) { (locale.permalink()) }

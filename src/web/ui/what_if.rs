@@ -58,6 +58,11 @@ pub(super) fn render_view(context: &PageContext) -> PageContent {
             names.push(rsc);
         }
     }
+    names.sort_by_cached_key(|rsc| {
+        !forecast
+            .iter()
+            .any(|it| it.lost_resources().any(|lost| lost == *rsc))
+    });
     let cell = |result: &DrillResult, rsc: &str| {
         let outcome = result
             .fates

@@ -144,10 +144,6 @@ fn overtaken(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     }
     anna.press("#plan .do");
     anna.reads("h1", &["Current configuration: change"]);
-    jonas.press("#plan .do");
-    jonas.reads("h1", &["committed first"]);
-    jonas.reads("#plan", &["priority=7", "resource-stickiness=200"]);
-    jonas.press("#plan button[name=merge]");
     jonas.reads("h1", &["This causes no downtime"]);
     jonas.reads("#plan .diff", &["resource-stickiness=200"]);
     assert!(
@@ -221,11 +217,17 @@ fn power_cut(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
 /// With one node down, cutting off another loses quorum. The browser on the cut-off host is
 /// unreachable.
 fn cut_off(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
+    anna.open("/nodes/host3/fence");
+    anna.reads("#plan", &["lose quorum", "until it is started"]);
+    anna.open("/nodes/host3/standby");
+    anna.reads("#plan", &["do not power host3 off"]);
+    assert!(!anna.text("main").contains("safely"));
     stage.lab.cut("host3").unwrap();
     anna.open("/");
     anna.reads("h1", &["No quorum: "]);
     anna.open("/resources/vip");
     anna.reads("#answer", &["This node has no quorum"]);
+    assert!(!anna.text("h1").contains("runs on"));
     let on = "return document.querySelectorAll('#answer .acts a').length";
     assert_eq!(anna.run(on, vec![]), 0, "all buttons must be disabled");
     anna.open("/configuration");

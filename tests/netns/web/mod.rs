@@ -17,11 +17,13 @@ mod flows;
 mod forms;
 mod remote_clients;
 mod screenshots;
+mod two_users;
 
-const FLOWS: [crate::Scenario; 6] = [
+const FLOWS: [crate::Scenario; 7] = [
     ("web::flows::changes", flows::changes),
     ("web::flows::failures", flows::failures),
     ("web::forms", forms::all),
+    ("web::two_users", two_users::all),
     ("web::remote_clients", remote_clients::visit),
     ("web::accessibility", accessibility::all),
     ("web::clusters", clusters::two),

@@ -11,7 +11,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::fixtures::require;
-use crate::loopback::{Node, free_address};
+use crate::loopback::{Launcher, Node, free_address};
 use crate::metrics::{Running, Web};
 use crate::wait::until;
 
@@ -29,13 +29,17 @@ struct Server {
 
 impl Server {
     fn start() -> Option<Self> {
+        Self::start_by(Launcher::tolerant())
+    }
+
+    fn start_by(launcher: Launcher) -> Option<Self> {
         if !require(Path::new(CURL).exists(), "curl is not installed") {
             return None;
         }
         let at = free_address();
-        let node = Node::start_with(&format!(
-            "\n[web]\nlisten = '{at}'\nnames = ['ha.example.org']\n"
-        ));
+        let node = Node::launch(launcher, |it| {
+            format!("{it}\n[web]\nlisten = '{at}'\nnames = ['ha.example.org']\n")
+        });
         node.ok("crm configure property stonith-enabled=false");
         node.ok("crm configure primitive backup ocf:systole:Dummy");
         node.ok("crm -w configure primitive hidden ocf:systole:Dummy");
@@ -336,4 +340,44 @@ fn nginx_example_from_the_manual_authenticates_users() {
     );
     let log = server.node.ok("crm cib log -n 1");
     assert!(log.contains("web by anna"), "{log}");
+}
+
+#[test]
+fn a_session_ends_after_an_idle_hour_and_after_twelve() {
+    let clock = tempfile::NamedTempFile::new().unwrap();
+    let launcher =
+        Launcher::tolerant().with_env("SYSTOLE_LAB_CLOCK", clock.path().to_str().unwrap());
+    let Some(server) = Server::start_by(launcher) else {
+        return;
+    };
+    let visit = |jar: &str, path: &str| {
+        let jar = server.file(jar);
+        send(
+            server
+                .curl(server.at, path, &[])
+                .args(["-b", &jar, "-c", &jar]),
+        )
+        .0
+    };
+    for jar in ["idle", "active"] {
+        let told = server.node.ok("token --web");
+        let link = told.lines().next().unwrap();
+        assert_eq!(visit(jar, &link[link.find("/login").unwrap()..]), 200);
+    }
+    for minutes in (50..=750).step_by(50) {
+        std::fs::write(clock.path(), (minutes * 60).to_string()).unwrap();
+        // A token that expires at once shows when the daemon has set its clock.
+        let name = format!("probe{minutes}");
+        let probe = server.node.ok(&format!(
+            "token --web --name {name} --scope read --valid 1s"
+        ));
+        let bearer = format!("Authorization: Bearer {}", probe.trim());
+        until("the clock", || {
+            (server.get("/nodes", &[&bearer]).0 != 200).then_some(())
+        });
+        assert_eq!(visit("active", "/nodes") == 200, minutes < 720, "{minutes}");
+        if minutes == 100 {
+            assert_eq!(visit("idle", "/nodes"), 401);
+        }
+    }
 }

@@ -76,6 +76,7 @@ const OPERATIONS: &[(&str, &str, &[QueryParameter])] = &[
     ("GET /trial", "getTrial", &[]),
     ("POST /trial/confirm", "confirmTrial", &[]),
     ("POST /trial/revert", "revertTrial", &[]),
+    ("POST /changes/{number}/undo", "undoChange", FLAGS),
     ("POST /changes/{number}/rollback", "rollBack", FLAGS),
     ("GET /moves", "listMoves", &[]),
     ("POST /moves", "createMove", FLAGS),

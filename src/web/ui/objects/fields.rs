@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use crate::i18n::Locale;
 use crate::ui::components::{crm_message, isolated_name, message_with_commands};
-use crate::ui::layout::capitalize;
+use crate::ui::layout::capitalize_any;
 use crate::xml::id_of;
 use systole_admin::change::form::{
     BASE_PREFIX, Field, FieldProblem, FieldSection, Lock, OVERWRITE_PREFIX, ObjectForm, ObjectKind,
@@ -196,7 +196,7 @@ impl FieldRenderer<'_> {
                 }
                 _ => {
                     input #(id) name=(name) value=(value) placeholder=[default] type=(if field.is_secret { "password" } else { "text" })
-                        autocomplete=(if field.is_secret { "new-password" } else { "off" }) autocapitalize="off" spellcheck="false"
+                        autocomplete=(if field.is_secret { "new-password" } else { "off" }) autocapitalize_any="off" spellcheck="false"
                         aria-required=[required] aria-invalid=[invalid] aria-describedby=(described);
                 }
             }
@@ -284,8 +284,8 @@ fn render_options(choices: &[String], chosen: &str, empty: &str) -> Markup {
 /// Capitalizes a description and ends it with a full stop.
 pub(super) fn as_sentence(text: &str) -> String {
     match text.is_empty() || text.ends_with(['.', '?', '!']) {
-        true => capitalize(text),
-        false => format!("{}.", capitalize(text)),
+        true => capitalize_any(text),
+        false => format!("{}.", capitalize_any(text)),
     }
 }
 

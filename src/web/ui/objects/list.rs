@@ -29,8 +29,13 @@ pub(in crate::ui) fn render_tabs(locale: Locale, is_editor: bool) -> Markup {
 
 /// Renders a button that adds each kind of object, if the user has permission.
 pub(in crate::ui) fn render_add_buttons(context: &PageContext, kinds: &[ObjectKind]) -> Markup {
+    let section = if kinds.iter().any(|it| it.is_constraint()) {
+        "constraints"
+    } else {
+        "resources"
+    };
     html! {
-        @if can_configure(context) {
+        @if context.writable()(section) {
             div.row {
                 @if kinds.contains(&ObjectKind::Resource) { a.button href=(ObjectRoute::NewService.path()) { (context.locale.add_service()) } }
                 @for kind in kinds { a.button href=(ObjectRoute::New(*kind).path()) { (context.locale.form_add(*kind)) } }
@@ -84,7 +89,7 @@ pub(super) fn render_view(context: &PageContext, form: &FormFields) -> PageConte
         dl.facts {
             @for (name, value) in options::OPTIONS.iter().filter_map(configured) { dt { (name) } dd { (isolated_name(value)) } }
         }
-        @if can_configure(context) {
+        @if context.writable()("crm_config") {
             div.row { a.button href=(ObjectRoute::Properties.path()) { (locale.form_add(ObjectKind::Properties)) } }
         }
     };
@@ -112,10 +117,6 @@ pub(super) fn render_view(context: &PageContext, form: &FormFields) -> PageConte
     PageContent::new(locale.configuration().to_owned(), body)
 }
 
-fn can_configure(context: &PageContext) -> bool {
-    context.check_permission(UiPermission::Configure).is_ok()
-}
-
 fn section<'c>(
     cib: &'c crate::cib::Cib,
     name: &str,
@@ -125,9 +126,12 @@ fn section<'c>(
 }
 
 fn render_table(context: &PageContext, objects: &[&Element]) -> Markup {
-    let (locale, can_configure) = (context.locale, can_configure(context));
+    let (locale, is_writable) = (context.locale, context.writable());
     let all = section(context.cib(), "resources").flat_map(Element::descendants);
     let committed: std::collections::BTreeSet<&str> = all.filter_map(Element::id).collect();
+    let is_staged = |id: &str| {
+        !committed.contains(id) && is_writable("resources") && is_writable("constraints")
+    };
     html! {
         @if !objects.is_empty() {
             table.objects { tbody {
@@ -140,8 +144,8 @@ fn render_table(context: &PageContext, objects: &[&Element]) -> Markup {
                             " " small.purpose dir="auto" { (describe_purpose(object)) }
                             br; small { (summarize(locale, object)) }
                         }
-                        @if can_configure {
-                            td.num {
+                        td.num {
+                            @if is_writable(id) || is_staged(id) {
                                 @if kind.is_some() { a href=(ObjectRoute::Edit(id.to_owned()).path()) aria-label=(locale.form_edit_object(id)) { (locale.form_edit()) } " " }
                                 a href=(ObjectRoute::Delete(id.to_owned()).path()) aria-label=(locale.form_delete_object(id)) { (locale.form_delete()) }
                             }

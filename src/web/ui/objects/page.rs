@@ -129,7 +129,8 @@ fn handle_form(
             .ok_or_else(|| explain_input(&renderer, &path)),
         rejection,
         path: &path,
-        is_device: object.kind == ObjectKind::FenceDevice,
+        device: (object.kind == ObjectKind::FenceDevice)
+            .then(|| existing.unwrap_or(object.input(&Slot::Id))),
         back: &home_of(object.kind, existing),
     };
     let title = match existing {
@@ -175,7 +176,7 @@ fn handle_deletion(
         fields: render_definition(locale, cib, id, None),
         review: Review {
             change: Ok(&change),
-            is_device: false,
+            device: None,
             rejection,
             path: &ObjectRoute::Delete(id.to_owned()).path(),
             back: &kind.map_or_else(|| ObjectRoute::List.path(), |it| home_of(it, Some(id))),
@@ -190,6 +191,15 @@ fn handle_staged(context: &PageContext, form: &FormFields) -> PageResponse {
         staging::staged(context),
         ObjectRoute::List.path(),
     );
+    if let Some(at) = form
+        .get("drop")
+        .and_then(|it| it.parse::<usize>().ok())
+        .filter(|_| form.is_submission)
+    {
+        let rest = edits.into_iter().enumerate().filter(|it| it.0 != at);
+        staging::set_staged(context, rest.map(|it| it.1).collect());
+        return PageResponse::Redirect(ObjectRoute::Staged.path());
+    }
     let change = ChangeRequest::Batch(edits.clone());
     let rejection = match form
         .is_submission
@@ -200,7 +210,11 @@ fn handle_staged(context: &PageContext, form: &FormFields) -> PageResponse {
     };
     let status = rejection.as_ref().map_or(StatusCode::OK, |it| it.status);
     let commands = html! {
-        ol.members { @for edit in &edits { li { code { (edit.command_line()) } } } }
+        ol.members {
+            @for (at, edit) in edits.iter().enumerate() {
+                li { code { (edit.command_line()) } " " button name="drop" value=(at) formnovalidate { (locale.drop_edit()) } }
+            }
+        }
     };
     let page = FormPage {
         title: locale.review_staged().to_owned(),
@@ -208,7 +222,7 @@ fn handle_staged(context: &PageContext, form: &FormFields) -> PageResponse {
         fields: tile("edits", locale.your_changes(), "", &commands),
         review: Review {
             change: Ok(&change),
-            is_device: false,
+            device: None,
             rejection,
             path: &ObjectRoute::Staged.path(),
             back: &list,

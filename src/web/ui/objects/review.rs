@@ -9,12 +9,11 @@ use crate::ui::components::{StatusStyle, crm_message, render_icon};
 use crate::ui::configuration::hidden_commit_fields;
 use crate::ui::forms::{FormFields, PageResponse};
 use crate::ui::permissions::UiPermission;
-use crate::ui::plan::{
-    FormRejection, commit_change, describe_effect, render_diff, render_plan, reviewed_plan,
-};
+use crate::ui::plan::{FormRejection, describe_effect, render_diff, render_plan, reviewed_plan};
+use crate::ui::progress::commit_change;
 use crate::ui::snapshot::PageContext;
 use systole_admin::change::risks::{DeviceCheck, try_on_nodes};
-use systole_admin::change::{ChangeRequest, CommitRejection, plan};
+use systole_admin::change::{ChangeRequest, plan};
 
 /// Identifies the requested change. A commit must match the previewed change as well as the plan,
 /// since different changes can have the same plan.
@@ -29,26 +28,25 @@ pub(super) fn submit(
     change: &ChangeRequest,
     home: String,
 ) -> Result<PageResponse, FormRejection> {
-    let (staged, next) = match form.get("do") {
+    match form.get("do") {
         Some("stage") => {
-            let checked = change.apply_to_copy(&mut *context.user_access(), context.cib().clone());
-            checked.map_err(|it| FormRejection::from(&it))?;
-            (Some(change), ObjectRoute::List.path())
+            staging::stage(context, change).map_err(|it| FormRejection::from(&it))?;
+            return Ok(PageResponse::Redirect(ObjectRoute::List.path()));
         }
-        Some("discard") => (None, home),
-        _ => commit_reviewed(context, form, change).map(|()| (None, home))?,
-    };
-    staging::set_staged(context, staged);
-    Ok(PageResponse::Redirect(next))
+        Some("discard") => {}
+        _ => commit_reviewed(context, form, change)?,
+    }
+    staging::set_staged(context, Vec::new());
+    Ok(PageResponse::Redirect(home))
 }
 
 /// Has the nodes log in to the fence devices of the change, and renders the result.
-fn render_device_test(context: &PageContext, change: &ChangeRequest) -> Markup {
+fn render_device_test(context: &PageContext, change: &ChangeRequest, device: &str) -> Markup {
     let (access, old) = (&mut *context.user_access(), context.cib());
     let Ok(new) = change.apply_to_copy(access, old.clone()) else {
         return html! {};
     };
-    let trial = try_on_nodes(access, old.root(), new.root(), DeviceCheck::Contact);
+    let trial = try_on_nodes(access, old.root(), new.root(), DeviceCheck::Test(device));
     let problems: Vec<_> = trial
         .risks
         .into_iter()
@@ -69,18 +67,14 @@ fn commit_reviewed(
 ) -> Result<(), FormRejection> {
     let locale = context.locale;
     let mark = reviewed_plan(locale, form)?;
-    let outdated = |sentence: &str| Err(FormRejection::new(CrmExit::OLD, sentence));
     if form.get("seen") != Some(&digest_of(change)) {
-        return outdated(locale.form_edited_after_preview());
+        return Err(FormRejection::new(
+            CrmExit::OLD,
+            locale.form_edited_after_preview(),
+        ));
     }
-    match commit_change(context, change.clone(), commit_options(form, mark)) {
-        Ok(_) => Ok(()),
-        Err(CommitRejection::Otherwise(_)) => outdated(locale.cluster_state_changed()),
-        Err(CommitRejection::Failed(failure)) if failure.exit == CrmExit::OLD => {
-            outdated(locale.form_configuration_changed())
-        }
-        Err(CommitRejection::Failed(failure)) => Err(FormRejection::from(&failure)),
-    }
+    let result = commit_change(context, change.clone(), commit_options(context, form, mark));
+    result.map_err(|it| FormRejection::from_commit(locale, &it))
 }
 
 /// What the preview shows.
@@ -89,8 +83,8 @@ pub(super) struct Review<'a> {
     pub(super) change: Result<&'a ChangeRequest, Markup>,
     /// Why the submitted change was not committed.
     pub(super) rejection: Option<FormRejection>,
-    /// Whether the form is for a fence device, which can be tested.
-    pub(super) is_device: bool,
+    /// The fence device of the form, which can be tested.
+    pub(super) device: Option<&'a str>,
     /// The path of the form.
     pub(super) path: &'a str,
     /// Where `Cancel` leads.
@@ -130,6 +124,7 @@ impl Review<'_> {
                 }
             },
         };
+        let testable = self.change.as_ref().ok().zip(self.device);
         let label = match ready {
             Some(ChangeRequest::Delete { .. }) => locale.form_delete(),
             _ => locale.commit(),
@@ -139,7 +134,7 @@ impl Review<'_> {
                 h2 #plan-title { (locale.preview_heading()) }
                 div #rejection role="alert" { @if let Some(it) = &self.rejection { (render_error(it)) } }
                 div.stack #effect {
-                    @if let Some(change) = ready.filter(|_| form.get("do") == Some("test")) { (render_device_test(context, change)) }
+                    @if let Some((change, device)) = testable.filter(|_| form.get("do") == Some("test")) { (render_device_test(context, change, device)) }
                     (details)
                 }
                 div.stack #options {
@@ -152,7 +147,7 @@ impl Review<'_> {
                     @if ready.is_some() && allowed.is_ok() { " " button.do #commit { (label) } }
                     @if self.path == ObjectRoute::Staged.path() { " " button #discard name="do" value="discard" formnovalidate { (locale.discard_changes()) } }
                     @else if ready.is_some() { " " button #stage name="do" value="stage" formnovalidate { (locale.stage()) } }
-                    @if ready.is_some() && self.is_device {
+                    @if testable.is_some() {
                         " " button #test name="do" value="test" formaction=(format!("{}/plan#plan", self.path)) formnovalidate { (locale.test_device()) }
                     }
                     " " a.button href=(self.back) { (locale.cancel()) }

@@ -92,7 +92,7 @@ pub(super) fn handle_request(context: &PageContext, form: &FormFields) -> PageRe
                 .as_ref()
                 .ok_or_else(|| html! { p { (locale.service_fill_in()) } }),
             rejection,
-            is_device: false,
+            device: None,
             path: &ObjectRoute::NewService.path(),
             back: "/resources",
         },

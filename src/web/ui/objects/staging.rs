@@ -7,11 +7,12 @@ use std::sync::Mutex;
 use maud::{Markup, html};
 
 use super::route::ObjectRoute;
-use crate::cib::Cib;
+use crate::cib::{Cib, edit::configuration_of};
 use crate::clock::Mono;
 use crate::ui::permissions::UiPermission;
 use crate::ui::snapshot::PageContext;
 use systole_admin::change::ChangeRequest;
+use systole_admin::failure::Failure;
 
 /// Forgotten edits must not join a much later commit.
 const LIFETIME_MS: u64 = 3_600_000;
@@ -29,12 +30,25 @@ pub(super) fn staged(context: &PageContext) -> Vec<ChangeRequest> {
     own.map(|(_, edits)| edits.clone()).unwrap_or_default()
 }
 
-/// Replaces the user's staged edits with those that `change` consists of, or with none.
-pub(super) fn set_staged(context: &PageContext, change: Option<&ChangeRequest>) {
-    let edits = match change {
-        Some(ChangeRequest::Batch(edits)) => edits.clone(),
-        change => Vec::from_iter(change.cloned()),
+/// Stages the last edit of `change`, with the configuration that the user has seen.
+pub(super) fn stage(context: &PageContext, change: &ChangeRequest) -> Result<(), Failure> {
+    let edit = match change {
+        ChangeRequest::Batch(edits) => edits.last().unwrap_or(change),
+        edit => edit,
     };
+    let access = &mut *context.user_access();
+    let seen = with_staged(context, access.cib()?);
+    edit.apply_to_copy(access, seen.clone())?;
+    let based = ChangeRequest::Based {
+        base: configuration_of(seen.root()),
+        change: Box::new(edit.clone()),
+    };
+    set_staged(context, [staged(context), vec![based]].concat());
+    Ok(())
+}
+
+/// Replaces the user's staged edits.
+pub(super) fn set_staged(context: &PageContext, edits: Vec<ChangeRequest>) {
     let mut all = STAGED.lock().expect("the lock is not poisoned");
     all.insert(context.caller.user.clone(), (Mono::now(), edits));
 }

@@ -25,6 +25,7 @@ texts! {
             UiActionKind::Fence => "Fence",
             UiActionKind::ConfirmOff => "Confirm that it is off",
             UiActionKind::Rollback => "Roll back",
+            UiActionKind::Undo => "Undo",
         }
         de { kind:
             UiActionKind::Move => "Verschieben",
@@ -43,6 +44,7 @@ texts! {
             UiActionKind::Fence => "Fencing auslösen",
             UiActionKind::ConfirmOff => "Ausschalten bestätigen",
             UiActionKind::Rollback => "Zurückrollen",
+            UiActionKind::Undo => "Rückgängig machen",
         }
         zh { kind:
             UiActionKind::Move => "移动",
@@ -61,6 +63,7 @@ texts! {
             UiActionKind::Fence => "隔离",
             UiActionKind::ConfirmOff => "确认已关机",
             UiActionKind::Rollback => "回滚",
+            UiActionKind::Undo => "撤销",
         }
     }
     /// Label of the button that executes the action.
@@ -82,6 +85,7 @@ texts! {
             UiActionKind::Fence => "Fence",
             UiActionKind::ConfirmOff => "Confirm that it is off",
             UiActionKind::Rollback => "Roll back",
+            UiActionKind::Undo => "Undo",
         }
         de { kind:
             UiActionKind::Move => "Verschieben",
@@ -100,6 +104,7 @@ texts! {
             UiActionKind::Fence => "Fencing auslösen",
             UiActionKind::ConfirmOff => "Ausschalten bestätigen",
             UiActionKind::Rollback => "Zurückrollen",
+            UiActionKind::Undo => "Rückgängig machen",
         }
         zh { kind:
             UiActionKind::Move => "移动",
@@ -118,6 +123,7 @@ texts! {
             UiActionKind::Fence => "隔离",
             UiActionKind::ConfirmOff => "确认已关机",
             UiActionKind::Rollback => "回滚",
+            UiActionKind::Undo => "撤销",
         }
     }
     /// The action as the subject of the preview sentence.
@@ -139,6 +145,7 @@ texts! {
             UiActionKind::Fence => "Fencing {target}",
             UiActionKind::ConfirmOff => "Confirming that {target} is off",
             UiActionKind::Rollback => "Rolling back to the configuration after change {target}",
+            UiActionKind::Undo => "Undoing change {target}",
         }
         de { kind:
             UiActionKind::Move => "Das Verschieben von {target}",
@@ -157,6 +164,7 @@ texts! {
             UiActionKind::Fence => "Das Fencing von {target}",
             UiActionKind::ConfirmOff => "Bestätigen, dass {target} ausgeschaltet ist",
             UiActionKind::Rollback => "Der Rollback auf die Konfiguration nach Änderung {target}",
+            UiActionKind::Undo => "Das Rückgängigmachen von Änderung {target}",
         }
         zh { kind:
             UiActionKind::Move => "移动 {target} ",
@@ -175,6 +183,7 @@ texts! {
             UiActionKind::Fence => "隔离 {target} ",
             UiActionKind::ConfirmOff => "确认 {target} 已关机",
             UiActionKind::Rollback => "回滚到更改 {target} 之后的配置",
+            UiActionKind::Undo => "撤销更改 {target} ",
         }
     }
     moving_to(target: &Markup, node: &Markup) -> Markup {

@@ -30,7 +30,8 @@ texts! {
     }
     rollback { en "Rollback" de "Rollback" zh "回滚" }
     nodes_unaffected { en "nodes are not affected" de "Knoten sind nicht betroffen" zh "节点不受影响" }
-    before_this_change { en "Configuration before this change" de "Konfiguration vor dieser Änderung" zh "此更改之前的配置" }
+    only_this_change { en "Only this change; later ones stay" de "Nur diese Änderung; spätere bleiben erhalten" zh "仅此更改；保留之后的更改" }
+    older_changes { en "Older changes" de "Ältere Änderungen" zh "更早的更改" }
     after_this_change { en "Configuration after this change" de "Konfiguration nach dieser Änderung" zh "此更改之后的配置" }
     full_configuration { en "Full configuration after this change" de "Gesamte Konfiguration nach dieser Änderung" zh "此更改之后的完整配置" }
     show_configuration { en "Show" de "Anzeigen" zh "显示" }

@@ -14,6 +14,18 @@ texts! {
         de "antwortet nicht seit {time}"
         zh "自 {time} 起无响应"
     }
+    /// The web server has had no response since it started.
+    not_responding_since_at_least(time: &Markup) -> Markup {
+        en "not responding since {time} or earlier"
+        de "antwortet nicht seit {time} oder früher"
+        zh "自 {time} 或更早起无响应"
+    }
+    token_rejected { en "rejects the token" de "lehnt das Token ab" zh "令牌被拒绝" }
+    a_token_is_rejected {
+        en "A cluster rejects its token, so its state is unknown."
+        de "Ein Cluster lehnt sein Token ab, daher ist sein Zustand unbekannt."
+        zh "有集群拒绝其令牌，因此状态未知。"
+    }
     no_clusters {
         en "No other clusters are configured."
         de "Es sind keine weiteren Cluster konfiguriert."

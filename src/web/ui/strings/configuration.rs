@@ -12,10 +12,10 @@ texts! {
     change_history { en "Change history" de "Änderungsverlauf" zh "更改历史" }
     configuration_changed_since_load {
         en "The configuration has changed since this page was loaded. Your text is kept and will \
-             be compared with the new version."
+             be merged with the new version."
         de "Die Konfiguration wurde seit dem Laden dieser Seite geändert. Ihr Text bleibt \
-             erhalten und wird mit der neuen Version verglichen."
-        zh "配置在此页面加载后已更改。您的文本会保留，并与新版本进行比较。"
+             erhalten und wird mit der neuen Version zusammengeführt."
+        zh "配置在此页面加载后已更改。您的文本会保留，并与新版本合并。"
     }
     reload { en "Reload" de "Neu laden" zh "重新加载" }
     editor_label {
@@ -51,12 +51,6 @@ texts! {
         de "Fehler in Zeile {line}: {why}."
         zh "第 {line} 行有错误：{why}。"
     }
-    conflict_with_user(user: &str, change: u64) {
-        en "Conflict: {user} committed first (change {change})."
-        de "Konflikt: {user} hat zuvor eine Änderung übernommen (Änderung {change})."
-        zh "冲突：{user} 已先行提交（更改 {change}）。"
-    }
-    conflict_with_unknown_user { en "Conflict: another user committed first." de "Konflikt: Ein anderer Benutzer hat zuvor eine Änderung übernommen." zh "冲突：其他用户已先行提交。" }
     text_edited_after_preview {
         en "Nothing was changed: the text was edited after the plan was shown."
         de "Nichts wurde geändert: Der Text wurde nach der Anzeige des Plans bearbeitet."
@@ -67,24 +61,12 @@ texts! {
         de "Nichts wurde geändert: Der Clusterzustand hat sich geändert und damit auch der Plan."
         zh "未做任何更改：集群状态已变化，计划也随之改变。"
     }
-    merge_conflict(what: &str) {
-        en "Conflict in `{what}`: the text contains your version."
-        de "Konflikt in `{what}`: Der Text enthält Ihre Version."
-        zh "`{what}` 存在冲突：文本中保留的是您的版本。"
-    }
 
     preview_heading { en "Preview" de "Vorschau" zh "预览" }
     this_changes_nothing { en "This changes nothing." de "Das ändert nichts." zh "没有任何变化。" }
     error_to_fix { en "Error to fix" de "Zu behebender Fehler" zh "待修正的错误" }
     line(line: usize) { en "Line {line}" de "Zeile {line}" zh "第 {line} 行" }
-    their_changes { en "Their changes" de "Änderungen anderer" zh "他人的更改" }
     your_changes { en "Your changes" de "Ihre Änderungen" zh "您的更改" }
-    change_by(change: u64, user: &Markup) -> Markup {
-        en "Change {change} by {user}"
-        de "Änderung {change} von {user}"
-        zh "{user} 的更改 {change}"
-    }
-    merge_both { en "Merge and preview" de "Zusammenführen und Vorschau" zh "合并并预览" }
     cannot_merge {
         en "The version you started from is no longer available. Copy your text and reload the \
              page."

@@ -9,6 +9,16 @@ texts! {
     logged_in { en "Logged in" de "Angemeldet" zh "已登录" }
     you_are_logged_in { en "You are logged in." de "Sie sind angemeldet." zh "您已登录。" }
     you_are_logged_out { en "You are logged out." de "Sie sind abgemeldet." zh "您已退出登录。" }
+    login_denied {
+        en "The code or token is mistyped, used or expired: create a new one."
+        de "Der Code oder das Token ist falsch eingegeben, verbraucht oder abgelaufen: Erstellen Sie einen neuen."
+        zh "验证码或令牌输入有误、已使用或已过期：请重新生成。"
+    }
+    login_unavailable {
+        en "This node cannot check logins now: try again, or use another node."
+        de "Dieser Knoten kann Anmeldungen gerade nicht prüfen: Versuchen Sie es erneut oder auf einem anderen Knoten."
+        zh "此节点目前无法验证登录：请重试或使用其他节点。"
+    }
     continue_label { en "Continue" de "Weiter" zh "继续" }
     log_in_with_code {
         en "Log in with a one-time code from a cluster node."

@@ -7,6 +7,7 @@ use systole_admin::change::form::{FieldSection, ObjectKind};
 
 texts! {
     stage { en "Stage and continue" de "Vormerken und fortfahren" zh "暂存并继续" }
+    drop_edit { en "Discard" de "Verwerfen" zh "放弃" }
     review_staged { en "Review the staged edits" de "Vorgemerkte Änderungen prüfen" zh "查看暂存的更改" }
     staged_count(count: usize) {
         en { count: 1 => "One edit is staged and not yet in effect.", _ => "{count} edits are staged and not yet in effect." }
@@ -20,9 +21,9 @@ texts! {
     }
     test_device { en "Test the device" de "Gerät testen" zh "测试设备" }
     device_test_result(has_run: bool) {
-        en { has_run: true => "The test of the changed parameters found no fault.", false => "The test needs two online nodes and administrator rights." }
-        de { has_run: true => "Der Test der geänderten Parameter fand keinen Fehler.", false => "Der Test erfordert zwei aktive Knoten und Administratorrechte." }
-        zh { has_run: true => "对已更改参数的测试未发现故障。", false => "测试需要两个在线节点和管理员权限。" }
+        en { has_run: true => "The test found no fault.", false => "The test needs two online nodes and administrator rights." }
+        de { has_run: true => "Der Test fand keinen Fehler.", false => "Der Test erfordert zwei aktive Knoten und Administratorrechte." }
+        zh { has_run: true => "测试未发现故障。", false => "测试需要两个在线节点和管理员权限。" }
     }
     /// `strength` says whether the score is infinite, and whether it is negative.
     location_sentence(strength: (bool, bool), rsc: &str, node: &str, score: &str) {

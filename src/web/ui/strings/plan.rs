@@ -10,6 +10,29 @@ texts! {
         de "{subject} birgt Risiken: Lesen Sie die Warnungen."
         zh "{subject}存在风险：请阅读警告。"
     }
+    has_conflicts(subject: &Markup) -> Markup {
+        en "{subject} conflicts with another change: read the warnings."
+        de "{subject} steht im Konflikt mit einer anderen Änderung: Lesen Sie die Warnungen."
+        zh "{subject}与另一项更改冲突：请阅读警告。"
+    }
+    outcome_unknown {
+        en "It is not known yet whether the change was committed."
+        de "Es ist noch nicht bekannt, ob die Änderung übernommen wurde."
+        zh "尚不确定更改是否已提交。"
+    }
+    outcome_unknown_help {
+        en "Your input is kept. Check the change history; committing it again does no harm."
+        de "Ihre Eingabe bleibt erhalten. Prüfen Sie den Änderungsverlauf; erneutes Übernehmen schadet nicht."
+        zh "您的输入已保留。请查看更改历史；再次提交不会造成影响。"
+    }
+    still_running(command: &Markup) -> Markup { en "{command} is still running." de "{command} läuft noch." zh "{command} 仍在运行。" }
+    has_succeeded(command: &Markup) -> Markup { en "{command} has succeeded." de "{command} war erfolgreich." zh "{command} 已成功。" }
+    has_failed(command: &Markup, why: &Markup) -> Markup {
+        en "{command} has failed: {why}."
+        de "{command} ist fehlgeschlagen: {why}."
+        zh "{command} 失败：{why}。"
+    }
+    role_forbids { en "Your role does not allow some actions here." de "Ihre Rolle erlaubt hier einige Aktionen nicht." zh "您的角色不允许此处的部分操作。" }
     /// The subject of the preview sentence for a configuration change.
     this { en "This" de "Das" zh "此更改" }
 

@@ -21,9 +21,9 @@ texts! {
     decision_reasons { en "Reasons for a decision" de "Gründe einer Entscheidung" zh "决策原因" }
     more_details { en "More details" de "Weitere Details" zh "更多详情" }
     earlier_incidents_hidden(count: usize) {
-        en "{count} earlier incidents are not shown: use the filter to find them."
-        de "Frühere Vorfälle ({count}) sind ausgeblendet: Sie finden sie über den Filter."
-        zh "另有 {count} 起更早的事件未显示：请使用筛选查找。"
+        en "Show earlier incidents ({count} more)"
+        de "Frühere Vorfälle anzeigen ({count} weitere)"
+        zh "显示更早的事件（另有 {count} 起）"
     }
     no_events_match { en "No events match the filter." de "Keine Ereignisse entsprechen dem Filter." zh "没有符合筛选条件的事件。" }
     nothing_failed { en "No recent failures." de "Keine Fehler in letzter Zeit." zh "近期没有故障。" }
