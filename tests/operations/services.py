@@ -110,6 +110,7 @@ def everywhere(hosts, name):
     print(f"{name} everywhere: " + (f"{took:.1f} s after the repair" if is_back else "still down 90 s after the repair"))
     if not is_peer:
         assert is_back and took < 60 and len(subjects()) == 1, (took, subjects())
+        assert [it["severity"] for it in posts] == ["critical"], posts
 
 
 def reboots(hosts, _):
@@ -136,6 +137,20 @@ def lost_leader(hosts, _):
     assert sum(it["subject"] == "resource web" and it["state"] == "open" for it in posts) <= 2, posts
 
 
+def lost_host(hosts, _):
+    """Without fencing, the service waits for its stop budget. No mail can be sent."""
+    lost = active(hosts)
+    host = next(it for it in hosts if it is not lost)
+    for it in hosts:
+        it.run("rm /usr/local/bin/sendmail")
+    lost.crash()
+    need("the outage", lambda: any(it["problem"] == "service-down" for it in posts), 40)
+    for command in "crm status", "crm explain web", f"crm explain node {lost.name}":
+        text = " ".join(host.output(command).split())
+        assert f"crm node clearstate {lost.name}" in text and "will be started" not in text, text
+    need("the undelivered mail", lambda: "alert mail are not being delivered" in host.output("crm status"), 60)
+
+
 def mistakes(hosts, _):
     host = hosts[0]
     before = host.output("crm configure show")
@@ -159,10 +174,23 @@ def mistakes(hosts, _):
     assert not answer()
 
 
+def web_sandbox(hosts, _):
+    """The web server can change the cluster through the daemon, and nothing on its host."""
+    host = hosts[0]
+    host.run("systemctl start systole-web")
+    assert '"changed":true' in host.output("curl -sd {} localhost:9664/api/v1/nodes/host3/standby").replace(" ", "")
+    pid = host.output("systemctl show -P MainPID systole-web").strip()
+    status = dict(line.split(":\t", 1) for line in host.output(f"cat /proc/{pid}/status").splitlines() if ":\t" in line)
+    assert (int(status["CapBnd"], 16), status["NoNewPrivs"], status["Seccomp"]) == (0, "1", "2") and status["Uid"][0] != "0", status
+    host.run("touch /home/private /tmp/private")
+    for command in "touch /etc/x", "touch /var/lib/systole/x", "ls /home/private", "ls /tmp/private":
+        assert host.succeeds(command) and not host.succeeds(f"nsenter -m -t {pid} {command}"), command
+
+
 CASES = {
     **{name: (on_one_node, name) for name in FAULTS},
     **{f"{name}-everywhere": (everywhere, name) for name in ("crash", "503", "file")},
-    **{it.__name__: (it, None) for it in (reboots, lost_leader, mistakes)},
+    **{it.__name__: (it, None) for it in (reboots, lost_leader, lost_host, mistakes, web_sandbox)},
 }
 
 if __name__ == "__main__":
