@@ -273,7 +273,7 @@ fn a_file_is_verified_without_a_cluster() {
         ),
         (
             "primitive c ocf:systole:Dummy\norder o a c\norder p c a",
-            "wait for each other",
+            "dependency cycle",
         ),
     ] {
         let (is_valid, told) = verify(text);

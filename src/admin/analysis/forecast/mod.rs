@@ -97,7 +97,8 @@ pub(crate) fn outages_caused(
 
 /// Describes an ordering cycle in a CIB without status, as it would show once a node is online.
 pub fn find_cycle(cib: &Element) -> Option<String> {
-    let mut working = simulate::WorkingCib::new(&without_fencing(cib), 0);
+    let now_s = crate::clock::wall_s();
+    let mut working = simulate::WorkingCib::new(&without_fencing(cib), now_s);
     working.adds_nodes = true;
     let nodes = cib
         .descend(&["configuration", "nodes"])
@@ -108,12 +109,10 @@ pub fn find_cycle(cib: &Element) -> Option<String> {
     }
     let input = Input {
         quorum: Some(true),
-        ..Input::at(0)
+        ..Input::at(now_s)
     };
-    let run = simulate_until_stable(working.cib(), &input)
-        .ok()
-        .filter(|it| !it.converged)?;
-    super::explain::describe_cycle(&run.last).map(str::to_owned)
+    super::explain::describe_cycle(&crate::policy::schedule(working.cib(), &input))
+        .map(str::to_owned)
 }
 
 /// Forecasts the effect of applying `steps` to `old`, letting the cluster converge after each step.
