@@ -129,14 +129,16 @@ impl RecordedProblem {
     }
 
     /// Whether people can be told of it. After a failure, it takes a moment to see whether the service comes back, which
-    /// decides the severity.
+    /// decides the severity. A service in a restart loop is back for a moment after each start, which proves nothing.
     pub fn is_ripe(&self, now_ms: i64) -> bool {
         const RECOVERY_MS: u64 = 15_000;
-        let is_back = self.down_since_ms.is_none() && now_ms.abs_diff(self.from_ms) >= RECOVERY_MS;
+        let is_back = self.failures <= 1
+            && self.down_since_ms.is_none()
+            && now_ms.abs_diff(self.from_ms) >= RECOVERY_MS;
         self.kind != ProblemKind::ServiceFailed
             || !self.is_open()
             || is_back
-            || now_ms.abs_diff(self.from_ms) >= 2 * RECOVERY_MS
+            || now_ms.abs_diff(self.from_ms) >= 3 * RECOVERY_MS
     }
 
     /// Returns the total length of its outages up to this time.
@@ -185,4 +187,21 @@ pub fn update_command(old: &[RecordedProblem], new: &[RecordedProblem]) -> Optio
         commands.push(Command::modify("status", section).or_create());
     }
     (!commands.is_empty()).then(|| Command::transaction(commands))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_loop_is_not_reported_while_it_may_still_become_an_outage() {
+        let mut problem =
+            RecordedProblem::new(ProblemKind::ServiceFailed, "resource web", "", "", 0);
+        problem.failures = 1;
+        assert!(!problem.is_ripe(14_000) && problem.is_ripe(15_000));
+        problem.failures = 4;
+        assert!(!problem.is_ripe(19_000) && problem.is_ripe(45_000));
+        problem.kind = ProblemKind::ServiceDown;
+        assert!(problem.is_ripe(19_000));
+    }
 }
