@@ -148,7 +148,7 @@ def lost_host(hosts, _):
     for command in "crm status", "crm explain web", f"crm explain node {lost.name}":
         text = " ".join(host.output(command).split())
         assert f"crm node clearstate {lost.name}" in text and "will be started" not in text, text
-    need("the undelivered mail", lambda: "alert mail are not being delivered" in host.output("crm status"), 60)
+    need("the undelivered mail", lambda: "alert mail are not being delivered" in host.output("crm status"), 90)
 
 
 def mistakes(hosts, _):

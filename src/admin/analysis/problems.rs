@@ -35,7 +35,7 @@ const OVERLAP_SHOWN_S: i64 = 86_400;
 const OVERLAP_OPEN_S: i64 = 60;
 
 /// The age of a problem at which its message should have arrived.
-const UNDELIVERED_MS: i64 = 45_000;
+const UNDELIVERED_MS: i64 = 60_000;
 
 /// One problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -148,7 +148,8 @@ fn undelivered_alerts(cib: &Cib, record: &[RecordedProblem]) -> Option<ClusterPr
         .filter(|it| is_late(it.from_ms))
         .flat_map(|it| &it.untold);
     let alerts = cib.section("alerts")?;
-    let alerts = owed.filter_map(|id| alerts.children().find(|it| it.find_id(id).is_some())?.id());
+    // A recipient's id is ALERT or ALERT/RECIPIENT.
+    let alerts = owed.filter_map(|id| alerts.child_by_id("alert", id.split('/').next()?)?.id());
     let names = Vec::from_iter(std::collections::BTreeSet::from_iter(alerts));
     (!names.is_empty()).then(|| ClusterProblem {
         what: "cluster".into(),
