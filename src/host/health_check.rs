@@ -71,7 +71,10 @@ impl HealthCheck {
             .await
         {
             Some(CheckResult::Good(_)) => Ok(()),
-            Some(CheckResult::Bad(reason)) => Err(reason),
+            Some(CheckResult::Bad(reason)) => Err(match &kind {
+                CheckKind::Tcp(to) | CheckKind::Http(to, _) => format!("{reason} ({})", to.address),
+                _ => reason,
+            }),
             None => Err("timed out".into()),
         }
     }

@@ -468,7 +468,12 @@ fn job_outcome(verb: &str, unit: &str, result: &str) -> Outcome {
             Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
         }
         result => {
-            let reason = format!("systemd {verb} job for {unit} failed with result '{result}'");
+            let reason = match result {
+                "dependency" => {
+                    format!("a unit that {unit} requires has failed: `systemctl --failed` names it")
+                }
+                _ => format!("systemd {verb} job for {unit} failed with result '{result}'"),
+            };
             Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
         }
     }
