@@ -333,7 +333,7 @@ function showPreview(form, fresh) {
 addEventListener("input", (event) => {
 	const field = /** @type {HTMLInputElement} */ (event.target);
 	if (field.id === "select-all") for (const one of field.form?.querySelectorAll("input") ?? []) one.checked = field.checked;
-	if (field.form?.id === "selection") for (const one of tickBoxes()) ticked[one.checked ? "add" : "delete"](one.value);
+	if (field.form?.matches("#selection")) for (const one of tickBoxes()) ticked[one.checked ? "add" : "delete"](one.value);
 	if (!field.form?.hasAttribute("data-filter")) return;
 	const chosen = [...new FormData(field.form)].filter(([, value]) => value);
 	history.replaceState(null, "", `?${new URLSearchParams(/** @type {any} */ (chosen))}`);
@@ -356,7 +356,7 @@ function localFilters() {
 }
 addEventListener("formdata", (event) => {
 	for (const one of timeFilters()) if (one.form === event.target) /** @type {FormDataEvent} */ (event).formData.set(one.name, shifted(new Date(one.value), 0));
-	if (/** @type {Element} */ (event.target).id !== "selection") return;
+	if (!/** @type {Element} */ (event.target).matches("#selection")) return; // its fields named id hide the form's own
 	for (const id of ticked) /** @type {FormDataEvent} */ (event).formData.append("id", id);
 }, true);
 

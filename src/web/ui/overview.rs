@@ -9,7 +9,7 @@ use super::components::{
     render_icon, resource_link, shell_command, status_badge, tile, two_columns,
 };
 use super::events::event_list;
-use super::layout::{PageContent, capitalize};
+use super::layout::{PageContent, capitalize_any};
 use super::objects::render_add_buttons;
 use super::snapshot::PageContext;
 use super::strings::StoppedServices;
@@ -262,7 +262,7 @@ fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -
                     h3 { (about(&it.what)) }
                     // Do not capitalize a text that is already a full sentence. It starts with a
                     // name, whose case must be preserved.
-                    p { @if it.is_sentence { (crm_message(&format!("{}.", it.why))) } @else { (crm_message(&format!("{}.", capitalize(&it.why)))) } }
+                    p { @if it.is_sentence { (crm_message(&format!("{}.", it.why))) } @else { (crm_message(&format!("{}.", capitalize_any(&it.why)))) } }
                     p { (locale.details_prefix()) " " span lang="en" { (render_hint(&it.look)) } }
                 }
             }
