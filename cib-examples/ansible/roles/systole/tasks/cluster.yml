@@ -65,5 +65,5 @@
     argv: "{{ ['systole', 'crm', 'apply', '--file', '-', '--yes', '--json'] + systole_apply_options }}"
     stdin: "{{ systole_configuration }}"
   register: systole_apply
-  changed_when: systole_apply.rc == 0 and (systole_apply.stdout | from_json) != {}
+  changed_when: systole_apply.rc == 0 and (systole_apply.stdout | from_json).diff != ''
   when: systole_configuration | length > 0 and inventory_hostname == systole_seed
