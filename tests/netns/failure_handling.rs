@@ -64,14 +64,22 @@ fn health_check() {
     let it = start(
         &lab,
         " op monitor interval=1s tolerated-failures=2 \
-         health-check=\"/bin/sh -c 'test ! -e /run/sick || ! echo sick >>LOG'\"\n\
-         primitive typo ocf:systole:logged params log=LOG op monitor interval=1s health-check=/missing\n",
+         health-check=\"/bin/sh -c 'test ! -e /run/sick || ! echo sick >>LOG'\"\n",
     );
+    let typo = "--force configure primitive typo ocf:systole:Dummy op monitor interval=1s health-check=/missing";
+    it.cluster
+        .crm("host1", &Vec::from_iter(typo.split(' ')))
+        .unwrap();
     let hung = "primitive hung ocf:systole:Dummy op monitor interval=1s timeout=1h health-check=/bin/false\n";
     it.cluster.load(hung).unwrap();
     assert_restart(&it, "touch /run/sick");
     let actions = it.read("actions");
     let (before, _) = actions.split_once("stop app").unwrap();
-    assert_eq!(before.matches("sick").count(), 3, "{actions}");
-    assert!(!actions.contains("stop typo"), "{actions}");
+    // Three monitors, each with three attempts.
+    assert_eq!(before.matches("sick").count(), 9, "{actions}");
+    let status = it.cluster.crm("host1", &["status"]).unwrap();
+    assert!(
+        status.contains("typo") && !status.contains("typo 1s-interval"),
+        "{status}"
+    );
 }

@@ -266,7 +266,9 @@ fn runs_and_recovers_resources() {
             (after.ino(), after.mtime(), after.mtime_nsec()),
             "the resource must not be restarted"
         );
-        // The resource is still monitored, and the new connection host receives its failure.
+        // The resource is still monitored, and the new connection host receives its failure. By default, a second one moves it.
+        let stay = ["resource", "meta", "d", "set", "migration-threshold", "0"];
+        stage.cluster.crm_on_any_host(&stay).unwrap();
         println!("recovered after {:.0} ms", stage.recovers("d", REMOTE));
 
         // The remote node itself fails: it is fenced before its resources are recovered.
