@@ -103,6 +103,13 @@ enum Command {
     /// Stop the daemon on this node, after moving its resources away
     #[command(after_help = "Examples:\n  systole stop\n  systole stop --within 5m")]
     Stop(daemon::StopArgs),
+    /// Wait for this node's turn, drain it, run a command, and reboot if asked
+    #[command(after_help = "Examples:\n  \
+        systole maintain --reboot -- apt-get -y upgrade     on all nodes at once\n  \
+        systole maintain --status\n  systole maintain --clear\n\n\
+        The next node begins when this one is ready again and its replicas have caught up.\n\
+        A failed command stops the round, and leaves its node in standby.")]
+    Maintain(daemon::MaintainArgs),
     /// Save the configuration, secrets and history to a file; the daemon may be stopped
     #[command(after_help = "Examples:\n  systole backup /root/cluster.backup\n  \
         systole backup --dir /mnt/var/lib/systole /root/cluster.backup\n  \
@@ -369,6 +376,7 @@ fn dispatch() -> ExitCode {
         Command::SetAddress(args) => systole_daemon::set_address(&args),
         Command::CheckSettings(args) => systole_daemon::check_settings(&args),
         Command::Stop(stop) => daemon::stop(&stop),
+        Command::Maintain(args) => daemon::maintain(&args),
         Command::Backup(backup) => daemon::backup(&backup),
         Command::Restore(restore) => daemon::restore(&restore),
         Command::ForceQuorum(args) => daemon::force_quorum(&args),

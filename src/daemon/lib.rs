@@ -34,6 +34,7 @@ mod incidents;
 mod join_check;
 mod known_members;
 mod log;
+mod maintain;
 mod managed_units;
 mod names;
 mod notifications;
@@ -81,6 +82,8 @@ pub use guard::process::guard_process;
 pub use log::init as start_log;
 #[doc(hidden)]
 pub use log::{capture_panics, flush as flush_log};
+#[doc(hidden)]
+pub use maintain::{MaintainArgs, maintain};
 #[doc(hidden)]
 pub use set_address::{SetAddressArgs, set_address};
 #[doc(hidden)]

@@ -12,6 +12,7 @@ pub mod explain;
 pub mod fencing_attempts;
 pub mod forecast;
 pub mod incidents;
+pub mod maintenance;
 pub mod pair;
 pub(crate) mod pending_ops;
 pub mod problem_record;

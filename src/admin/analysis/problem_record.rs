@@ -36,6 +36,8 @@ pub enum ProblemKind {
     NodeDegraded,
     /// A node has shut down, or is still joining.
     NodeAbsent,
+    /// A round of `systole maintain` has stopped.
+    MaintenanceFailed,
     /// A fault may prevent a failover.
     NotReady,
 }
@@ -52,6 +54,7 @@ impl ProblemKind {
             Self::ServiceDegraded => "service-degraded",
             Self::NodeDegraded => "node-degraded",
             Self::NodeAbsent => "node-absent",
+            Self::MaintenanceFailed => "maintenance-failed",
             Self::NotReady => "not-ready",
         }
     }

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     cib::Cib,
     clock,
+    ops::maintenance::recorded_round,
     policy::{
         Input, NodeIdx, Outcome, RscIdx,
         facts::{Facts, FailedOp, NodeKind, ResourceKind, Rsc},
@@ -179,6 +180,7 @@ pub(super) fn current_problems(
             look: "crm doctor".into(),
         });
     }
+    found.extend(maintenance_problem(cib));
     let protections = show::protections(cib, facts);
     let fencing = show::FencingHistoryView::fetch(cluster);
     for node in facts.node_order.iter().copied() {
@@ -305,6 +307,17 @@ pub(super) fn current_problems(
         look: "crm doctor".into(),
     }));
     found
+}
+
+fn maintenance_problem(cib: &Cib) -> Option<ClusterProblem> {
+    let halt = recorded_round(cib).halt?;
+    Some(ClusterProblem {
+        what: format!("node {}", halt.node),
+        why: halt.describe(),
+        is_sentence: true,
+        look: "systole maintain --status, then systole maintain --clear".into(),
+        class: Some((ProblemKind::MaintenanceFailed, "maintenance".into())),
+    })
 }
 
 /// Describes a clone that serves with fewer instances than it could.

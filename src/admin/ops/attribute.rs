@@ -13,6 +13,7 @@ use crate::{
     },
     failure::Failure,
     ops::{
+        maintenance::drain,
         node::unknown_node_error,
         object::{self, AttributeSetKind},
     },
@@ -127,7 +128,7 @@ impl AttributeLocation {
         };
         let text = |value: Option<&str>| value.unwrap_or_default().to_owned();
         sets.into_iter()
-            .filter(named)
+            .filter(|set| named(set) && !drain::is_owned(set))
             .flat_map(|set| {
                 set.children_named("nvpair")
                     .map(move |pair| AttributeMatch {

@@ -102,6 +102,7 @@ pub fn load(
             session.document = changed;
         }
     }
+    keep_drain(session, &old);
     let mut notes = Vec::new();
     if !non_members.is_empty() {
         let non_members = non_members.join(", ");
@@ -119,6 +120,14 @@ pub fn load(
         notes.extend(removed.iter().map(|text| format!("{name} {text}")));
     }
     Ok(notes)
+}
+
+fn keep_drain(session: &mut ConfigSession, old: &Element) {
+    let mut new = session.document.configuration().clone();
+    super::maintenance::drain::carry_over(&mut new, old);
+    if new != *session.document.configuration() {
+        session.document = Document::new(new);
+    }
 }
 
 /// Carries agent state over from `old`. Returns a note if the loaded text had different values for

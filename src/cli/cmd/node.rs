@@ -201,6 +201,15 @@ fn online(shell: &mut Shell, names: Vec<String>, all: bool) -> Result<(), Failur
     for name in &nodes {
         node::online(&mut *shell.access, name)?;
     }
+    let round = crate::ops::maintenance::recorded_round(&shell.cib()?);
+    if let Some(name) = round
+        .drained_node()
+        .filter(|it| nodes.iter().any(|name| name == it))
+    {
+        shell.warn(&format!(
+            "{name} stays in standby for `systole maintain`; see `systole maintain --status`"
+        ));
+    }
     shell.settle(true)
 }
 

@@ -137,13 +137,14 @@ fn nothing_to_undo_error() -> Failure {
 }
 
 /// Returns the user changes that have not been reverted, newest first. Changes made by the cluster
-/// itself, such as a node joining, are skipped.
+/// itself, such as a node joining or its drain for maintenance, are skipped.
 fn revertible_changes(all: &[HistoryEntry]) -> impl Iterator<Item = &HistoryEntry> {
     let mut reverted: Vec<u64> = Vec::new();
     all.iter().rev().filter(move |change| {
         let reverts = change.comment.strip_prefix(UNDO_COMMENT_PREFIX);
         let reverts: Option<u64> = reverts.and_then(|rest| rest.split(':').next()?.parse().ok());
-        let by_cluster = change.user.is_empty() && change.uid.is_none();
+        let by_cluster = change.user.is_empty() && change.uid.is_none()
+            || change.comment == crate::ops::maintenance::COMMENT;
         let is_revertible = reverts.is_none() && !by_cluster && !reverted.contains(&change.number);
         if !reverted.contains(&change.number) {
             reverted.extend(reverts);

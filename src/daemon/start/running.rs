@@ -156,6 +156,7 @@ impl RunningNode {
             is_shutting_down: Arc::clone(&self.is_shutting_down),
         };
         tokio::spawn(recorder.run());
+        crate::maintain::spawn(raft, paths, config.name.as_str());
         tokio::spawn(cib_files::run_loop(raft.clone(), paths.clone()));
         tokio::spawn(pair::retire_when_replaced(raft.clone(), paths.data.clone()));
         if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {

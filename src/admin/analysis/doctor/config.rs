@@ -142,6 +142,7 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
             },
         });
     }
+    let round = crate::ops::maintenance::recorded_round(input.cib);
     for node in input.facts.nodes.iter() {
         if node.online && (node.standby || node.maintenance) {
             let (what, subcommand) = if node.standby {
@@ -155,7 +156,10 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
                 object: node.name.to_string(),
                 what: format!("{} is in {what}", node.name),
                 why: "It cannot take over resources when another node fails.",
-                command: format!("crm node {subcommand} {}", node.name),
+                command: match round.drained_node() == Some(node.name.as_str()) {
+                    true => "systole maintain --status".into(),
+                    false => format!("crm node {subcommand} {}", node.name),
+                },
             });
         }
     }

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     access::Access,
     graph::Task,
-    ops::cluster::cluster_status,
+    ops::{cluster::cluster_status, maintenance::recorded_round},
     policy::{
         NodeIdx, Outcome, RscIdx,
         causes::{ActionCause, Cause},
@@ -180,6 +180,11 @@ fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>,
     } else if it.standby_on_fail {
         sentences.push(format!(
             "{name} is in standby because of a failure (on-fail=standby)."
+        ));
+        "standby"
+    } else if it.standby && recorded_round(&context.cib).drained_node() == Some(name) {
+        sentences.push(format!(
+            "{name} is in standby for `systole maintain`. `systole maintain --status` shows why."
         ));
         "standby"
     } else if it.standby {

@@ -17,6 +17,7 @@ mod outage;
 mod single_point;
 mod text;
 
+pub(super) use converge::SimulationRun;
 pub use converge::{PlacementMap, SimulatedTransition, current_placement, simulate_until_stable};
 pub(crate) use drill::without_fencing;
 pub use drill::{DrillOutcome, DrillResult, FailureScenario, simulate_failure};
@@ -29,7 +30,6 @@ pub use text::{as_json, as_text};
 
 use std::collections::BTreeSet;
 
-use converge::SimulationRun;
 use durations::OperationDurations;
 use objects::changed_objects;
 use outage::interruptions_after;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ProblemKind;
 use crate::analysis::problems::{current_problems, describe_failure, is_failure};
-use crate::analysis::service::{ServiceState, Services, services, services_of};
+use crate::analysis::service::{Impairment, ServiceState, Services, services, services_of};
 use crate::cib::Cib;
 use crate::ops::facts::facts_of;
+use crate::ops::maintenance::recorded_round;
 use crate::policy::RscIdx;
 use crate::policy::facts::{Facts, NodeKind};
 
@@ -37,7 +38,7 @@ pub struct Observation {
     pub(super) states: BTreeMap<String, String>,
     /// The parts of each service, and the services on each node.
     pub(super) about: BTreeMap<String, Vec<String>>,
-    /// Whether a node is in standby, or has shut down.
+    /// Whether a node is in standby, has shut down, or has its turn of maintenance.
     pub(super) has_planned_work: bool,
 }
 
@@ -59,6 +60,9 @@ impl Observation {
         let services = services(cib, &facts, None);
         for top in &facts.top {
             this.add_service(&facts, *top, &services);
+        }
+        if let Some(turn) = recorded_round(cib).turn {
+            this.excuse_turn(&facts, &services, &turn.request.node);
         }
         let blocked = services
             .values()
@@ -91,6 +95,23 @@ impl Observation {
                 .insert(subject, format!("{} is {state}", node.name));
         }
         this
+    }
+
+    /// A replica may take long to catch up after its node's maintenance. The turn has its own limit.
+    fn excuse_turn(&mut self, facts: &Facts, services: &Services, node: &str) {
+        self.has_planned_work = true;
+        for top in &facts.top {
+            let parts = services_of(facts, *top, services);
+            let mut impaired = parts.iter().flat_map(|it| &it.impaired_on).peekable();
+            let subject = format!("resource {}", facts.rscs[*top].xml_id);
+            let kind = self.symptoms.get(&subject).map(|it| it.kind);
+            if kind == Some(ProblemKind::ServiceDegraded)
+                && impaired.peek().is_some()
+                && impaired.all(|it| it.0 == node && it.1 == Impairment::Unpromotable)
+            {
+                self.symptoms.remove(&subject);
+            }
+        }
     }
 
     fn add_failures(&mut self, facts: &Facts) {

@@ -68,7 +68,7 @@ impl Circumstances<'_> {
     fn grace_ms(&self, subject: &str, kind: ProblemKind, seen: &Observation) -> u64 {
         use ProblemKind::*;
         match kind {
-            NoQuorum | Overlap | NodeLost | ServiceFailed => 0,
+            NoQuorum | Overlap | NodeLost | ServiceFailed | MaintenanceFailed => 0,
             NodeAbsent => 3 * PLANNED_MS,
             ServiceDown if seen.blocked.contains(subject) => OUTAGE_MS,
             _ if seen.has_planned_work => PLANNED_MS,

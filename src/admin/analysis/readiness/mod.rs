@@ -14,4 +14,5 @@ mod verdict;
 pub use candidates::{Candidate, Dependency, candidates};
 pub use faults::{FaultSummary, current_faults, summarize_faults};
 pub use ties::newly_tied;
+pub(crate) use verdict::shutdown_risk_of;
 pub use verdict::{describe_losses, shutdown_risk};

@@ -82,14 +82,23 @@ pub fn shutdown_risk(access: &mut dyn Access) -> Result<Option<ShutdownRisk>, Fa
     let Some(me) = cluster.members.iter().find(|it| it.id == cluster.me) else {
         return Ok(None);
     };
-    let (facts, name) = (facts_of(&cib), me.name.to_string());
-    let mut nodes = vec![name.clone()];
+    shutdown_risk_of(&cib, &cluster, me.name.as_str())
+}
+
+/// Returns the cost of a shutdown of any member, in a cluster that has quorum.
+pub(crate) fn shutdown_risk_of(
+    cib: &Cib,
+    cluster: &ClusterStatus,
+    name: &str,
+) -> Result<Option<ShutdownRisk>, Failure> {
+    let facts = facts_of(cib);
+    let mut nodes = vec![name.to_owned()];
     let quorate =
-        VoterAvailability::from_status(Some(&cluster), &facts).quorate_after_shutdown(&nodes);
+        VoterAvailability::from_status(Some(cluster), &facts).quorate_after_shutdown(&nodes);
     // A witness is not a node of the CIB.
     nodes.retain(|it| facts.node_by_name(it).is_some());
     let failure = FailureScenario {
-        name,
+        name: name.to_owned(),
         nodes,
         quorate,
     };
@@ -101,10 +110,10 @@ pub fn shutdown_risk(access: &mut dyn Access) -> Result<Option<ShutdownRisk>, Fa
     .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))?;
     let no_quorum = (quorate == Some(false)).then(|| "the cluster would lose quorum".to_owned());
     let outage = describe(&result, &facts);
-    let has_other_node = (facts.nodes.iter()).any(|it| it.online && it.name != me.name);
+    let has_other_node = (facts.nodes.iter()).any(|it| it.online && it.name != name);
     let ends_quorum = outage.is_some() && no_quorum.is_some() && has_other_node;
     Ok(outage.or(no_quorum).map(|it| ShutdownRisk {
-        text: format!("without {}, {it}", me.name),
+        text: format!("without {name}, {it}"),
         ends_quorum,
     }))
 }
