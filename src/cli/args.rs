@@ -352,8 +352,10 @@ pub enum ResourceCommand {
         #[arg(required = true)]
         ids: Vec<String>,
     },
-    /// Stop resources, wait, and start them again
-    #[command(after_help = "Example:\n  crm resource restart web")]
+    /// Stop resources, wait, and start them again; a clone one instance at a time
+    #[command(after_help = "Example:\n  crm resource restart web\n\n\
+        The promoted instance of a clone is last. Each instance must be healthy, and a replica\n\
+        must have caught up, before the next one stops. The first failure ends the restart.")]
     Restart {
         /// Resources
         #[arg(required = true)]

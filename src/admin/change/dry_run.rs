@@ -161,14 +161,7 @@ impl ChangeRequest {
             Self::Resource { id, operation } => {
                 let mut copy = InMemoryCib(old.clone());
                 match operation {
-                    ResourceOperation::Restart => {
-                        let before =
-                            SavedTargetRoles::record(old.root(), std::slice::from_ref(id))?;
-                        before.stop(&mut copy)?;
-                        let stopped = copy.0.root().clone();
-                        before.restore(&mut copy)?;
-                        vec![stopped, copy.0.into_root()]
-                    }
+                    ResourceOperation::Restart => super::rolling_restart::steps(&old, id)?,
                     operation => {
                         operation.apply(&mut copy, id, &mut notes)?;
                         vec![copy.0.into_root()]

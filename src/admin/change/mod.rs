@@ -16,6 +16,7 @@ mod plan;
 mod request;
 pub mod reversal;
 pub mod risks;
+pub mod rolling_restart;
 mod service;
 
 pub use crate::ops::load::{InputFormat, LoadMode};

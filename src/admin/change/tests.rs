@@ -460,6 +460,35 @@ impl Access for ConvergingCluster {
 }
 
 #[test]
+fn a_clone_restarts_by_instance_and_the_promoted_one_last() {
+    let mut cluster = cluster();
+    let text = "primitive web ocf:systole:Stateful\nclone webs web meta promotable=true\n";
+    load(&mut cluster, text, LoadMode::Update);
+    let mut cluster = ConvergingCluster(cluster, Vec::new());
+    for (node, score) in [("n1", "10"), ("n2", "5")] {
+        let set = crate::ops::object::AttributeSetKind::Params;
+        crate::ops::node::set(&mut cluster, set, node, "master-web", Some(score)).unwrap();
+    }
+    let before = configuration(&cluster.0);
+    for id in ["webs", "web"] {
+        cluster.1.clear();
+        let mut lines = Vec::new();
+        rolling_restart::restart(&mut cluster, &[id.into()], &mut |it| {
+            lines.push(it.to_owned())
+        })
+        .unwrap();
+        let both = vec!["n1", "n2"];
+        assert_eq!(cluster.1, [vec!["n1"], both.clone(), vec!["n2"], both]);
+        assert_eq!(lines, ["restarted webs on n2", "restarted webs on n1"]);
+        assert_eq!(configuration(&cluster.0), before);
+    }
+    assert_eq!(
+        rolling_restart::steps(&cluster.0.0, "webs").unwrap().len(),
+        4
+    );
+}
+
+#[test]
 fn a_clone_restarts_on_one_node_only() {
     use crate::ops::{moves, restart::restart_within};
     let mut cluster = cluster();

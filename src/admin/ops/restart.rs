@@ -97,8 +97,7 @@ fn restart_on(
     // Give the ban an expiry time, so that it does not remain forever if this process is killed.
     let remaining_ms = deadline.map_or(0, |deadline| deadline.since(Mono::now()));
     let expiry = moves::expiry_after(remaining_ms.max(WAIT_TIMEOUT_MS) / 1_000);
-    let mut ban = moves::build_move_constraint(&top, node, false, Some(&expiry));
-    mark_as_temporary(&mut ban);
+    let ban = temporary_ban(&top, node, Some(&expiry));
     let set_ban = |access: &mut dyn Access, is_on: bool| {
         edit(access, |root| {
             let constraints = root
@@ -124,6 +123,13 @@ fn restart_on(
     stopped
         .and(lifted)
         .and_then(|_| wait_until(access, &ids, "start", deadline, is_complete))
+}
+
+/// Builds the ban that stops a clone's instance on a node.
+pub(crate) fn temporary_ban(clone: &str, node: &str, until: Option<&str>) -> Element {
+    let mut ban = moves::build_move_constraint(clone, node, false, until);
+    mark_as_temporary(&mut ban);
+    ban
 }
 
 /// Changes the ids of a ban, so that it does not replace an operator's ban for the same node.
@@ -181,7 +187,7 @@ impl SavedTargetRoles {
 }
 
 /// Default time to wait for a stop or a start.
-const WAIT_TIMEOUT_MS: u64 = 600_000;
+pub(crate) const WAIT_TIMEOUT_MS: u64 = 600_000;
 
 /// Waits until `condition` holds for all resources. Fails early if the cluster becomes idle first.
 fn wait_until(

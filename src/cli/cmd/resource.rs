@@ -1,12 +1,14 @@
 //! `crm resource`: starts, stops, moves and inspects resources.
 
+use std::io::Write as _;
+
 use crate::{
     analysis::{
         requested_state::{RequestedState, await_confirmation, require_state},
         validate::settings,
     },
     args::ResourceCommand,
-    change::{InMemoryCib, why_move_fails},
+    change::{InMemoryCib, rolling_restart, why_move_fails},
     cib::{Cib, config::constraint},
     clock,
     cmd::simulate::SimulationOutput,
@@ -20,7 +22,6 @@ use crate::{
         node::unknown_node_error,
         object::{self, AttributeSetKind},
         resource::{self, put_pair, unknown_resource_error},
-        restart::restart,
     },
     reports::status::{self, ResourceDetails, ResourceStatus},
     shell::Shell,
@@ -38,7 +39,9 @@ pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
         ResourceCommand::Stop { ids } => start_or_stop(shell, &ids, RequestedState::Stopped),
         ResourceCommand::Restart { ids } => {
             let ids = expand_tags(shell.cib()?.root(), &ids);
-            restart(&mut *shell.access, &ids)?;
+            // A closed stream must not end the restart.
+            let mut report = |line: &str| drop(writeln!(shell.errors, "{line}"));
+            rolling_restart::restart(&mut *shell.access, &ids, &mut report)?;
             // Resources that depend on these may still be starting.
             shell.settle(true)?;
             await_confirmation(&mut *shell.access, &ids)?;
