@@ -40,6 +40,7 @@ mod last_node;
 mod lifecycle;
 mod lists;
 mod login;
+mod maintain;
 mod many;
 mod masking;
 mod metrics;
@@ -116,6 +117,7 @@ fn scenarios() -> Vec<Scenario> {
         takeover::SCENARIOS,
         lifecycle::SCENARIOS,
         last_node::SCENARIOS,
+        maintain::SCENARIOS,
         failed_stops::SCENARIOS,
         readiness::SCENARIOS,
         failure_handling::SCENARIOS,
