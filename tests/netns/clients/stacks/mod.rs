@@ -7,7 +7,7 @@
 //!
 //! ```text
 //! .ci/stacks                 installs the packages and runs all stacks
-//! .ci/stacks postgresql      one stack
+//! .ci/stacks paf             one stack
 //! ```
 
 use stack::{ADDRESS, Stack};
@@ -17,9 +17,9 @@ mod stack;
 
 pub(crate) const SCENARIOS: &[super::Session] = &[
     (
-        "stacks::postgresql",
+        "stacks::paf",
         "/usr/lib/postgresql/15 /usr/lib/ocf/resource.d/heartbeat/pgsqlms",
-        || test_database("postgresql"),
+        || test_database("paf"),
     ),
     (
         "stacks::galera",

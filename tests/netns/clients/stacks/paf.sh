@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The machine and the client for docs/postgresql.md; see common.sh.
+# The machine and the client for docs/paf.md; see common.sh.
 
 boot() {
     # PAF finds its Perl modules relative to its own path, which the lab has changed.
