@@ -338,6 +338,7 @@ fn dispatch() -> ExitCode {
         systole_host::balance::director::called_as,
         systole_host::keepalived::called_as,
         vrrp::called_as,
+        systole_postgresql::called_as,
         cli::cmd::simulate::called_as,
         lab::dispatch,
         daemon::remote::called_as,

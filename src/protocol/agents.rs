@@ -69,7 +69,7 @@ pub const ALERT: [(&str, &str); 3] = [
 ];
 
 /// Resource agents built into this binary and invoked through a symlink.
-pub const NATIVE: [&str; 10] = [
+pub const NATIVE: [&str; 11] = [
     "Addresses",
     "Director",
     "IPaddr2",
@@ -79,8 +79,14 @@ pub const NATIVE: [&str; 10] = [
     "ethmonitor",
     "linkmonitor",
     "notify",
+    "postgresql",
     "vrrp",
 ];
+
+/// Whether a bundled agent runs a service of the user's, in the agent's own cgroup.
+pub fn runs_child(kind: &str) -> bool {
+    matches!(kind, "process" | "postgresql")
+}
 
 /// Alert agents built into this binary.
 pub const NATIVE_ALERT: [&str; 1] = ["alert_mail"];

@@ -14,7 +14,7 @@ use systole_admin::analysis::degraded::degraded_nodes;
 use systole_admin::analysis::pair::{self, PairProblem};
 use systole_admin::analysis::problem_record::recorded_problems;
 use systole_admin::analysis::readiness::current_faults;
-use systole_admin::analysis::service::services;
+use systole_admin::analysis::service::{Services, services};
 use systole_admin::ops::facts::facts_of;
 use systole_admin::show;
 
@@ -29,6 +29,32 @@ fn ms_to_seconds(ms: f64) -> f64 {
     ms / 1000.0
 }
 
+fn replica_metrics(services: &Services) -> [MetricFamily; 3] {
+    let mut role = MetricFamily::gauge(
+        "systole_replica_role",
+        "Part that an instance of a database has in replication, as a label; always 1.",
+    );
+    let mut lag = MetricFamily::gauge(
+        "systole_replica_lag_bytes",
+        "Log of the primary that a streaming standby has yet to replay, rounded down to MiB.",
+    );
+    let mut restart = MetricFamily::gauge(
+        "systole_replica_pending_restart",
+        "Whether a setting of an instance takes effect only after a restart.",
+    );
+    for (id, service) in services {
+        for (node, report) in &service.replicas {
+            let labels = [("node", node.as_str()), ("resource", id)];
+            role.add(&[labels[0], labels[1], ("role", report.role.as_str())], 1.0);
+            restart.add(&labels, bool_value(report.pending_restart));
+            if let Some(bytes) = report.lag_bytes {
+                lag.add(&labels, bytes as f64);
+            }
+        }
+    }
+    [role, lag, restart]
+}
+
 /// Returns the metrics that change only with the CIB or with quorum.
 pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily> {
     let facts = facts_of(cib);
@@ -40,7 +66,9 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
         "systole_service_instances",
         "Instances of a service that are usable, and that the nodes which are up could run.",
     );
-    for (id, service) in services(cib, &facts, Some(status)) {
+    let services = services(cib, &facts, Some(status));
+    let replicas = replica_metrics(&services);
+    for (id, service) in services {
         let (usable, wanted) = service.instances();
         for (kind, count) in [("usable", usable), ("wanted", wanted)] {
             instances.add(&[("kind", kind), ("resource", &id)], count as f64);
@@ -114,6 +142,7 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
         devices,
         moves,
     ];
+    families.extend(replicas);
     families.extend(load_balancer_metrics::build_families(
         &show::service_states::LoadBalancerStates::all(&facts),
     ));

@@ -80,6 +80,8 @@ fn all_own_agents_pass_ocf_tester() {
                 "vrid=7".to_owned(),
                 "addresses=10.9.0.7/24".to_owned(),
             ],
+            // It needs a running cluster: see tests/operations/databases.py.
+            "postgresql" => continue,
             other => panic!("add test parameters for the agent {other}"),
         };
         let mut tester = match agent {

@@ -328,9 +328,12 @@ fn instances_problem(facts: &Facts, top: RscIdx, service: &Service) -> ClusterPr
         .iter()
         .take(3)
         .map(|(node, impairment)| match impairment {
-            Impairment::Unpromotable => format!(
-                "the one on {node} has a negative promotion score, so it may not be replicating"
-            ),
+            Impairment::Unpromotable => match service.replicas.iter().find(|it| it.0 == *node) {
+                Some((_, report)) => format!("the one on {node} is {report}"),
+                None => format!(
+                    "the one on {node} has a negative promotion score, so it may not be replicating"
+                ),
+            },
             Impairment::Stopped => {
                 let is_there = |it: &&FailedOp| {
                     facts.nodes[it.node].name == node.as_str() && facts.top_of(it.rsc) == top

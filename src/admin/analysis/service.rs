@@ -5,6 +5,7 @@
 //! clone, promotion and demotion take their place.
 
 mod instances;
+mod replicas;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +21,7 @@ use crate::xml::Element;
 use super::pair::{self, Election};
 use super::problems::is_target_stopped;
 pub use instances::Impairment;
+pub use replicas::{RECORD_TAG, ReplicaReport, ReplicaRole, record_path, report_attribute};
 
 /// The state of a service, from the worst to the least urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -88,9 +90,21 @@ pub struct Service {
     pub active_on: Vec<String>,
     /// The nodes that are up, but whose instance of a clone is missing or of no use.
     pub impaired_on: Vec<(String, Impairment)>,
+    /// What the instances of a replicated database report, by node.
+    pub replicas: Vec<(String, ReplicaReport)>,
 }
 
 impl Service {
+    /// Describes the replicas in one line, such as `h1 primary; h2 synchronous, lag 0 MiB`.
+    pub fn describe_replicas(&self) -> String {
+        Vec::from_iter(
+            self.replicas
+                .iter()
+                .map(|(node, it)| format!("{node} {it}")),
+        )
+        .join("; ")
+    }
+
     /// Whether clients can use the service on some node.
     pub fn is_available(&self) -> bool {
         !self.available_on.is_empty()
@@ -130,6 +144,9 @@ pub fn services(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Se
     }
     let services = instances.into_iter().map(|(id, instances)| {
         let mut service = evaluate(facts, id, &instances, &waiting);
+        if instances.iter().any(|it| needs_promotion(facts, *it)) {
+            service.replicas = replicas::reports(facts, id, &service.active_on);
+        }
         if service.wanted {
             service.impaired_on = instances::impaired_instances(cib, facts, id, &instances);
         }
@@ -345,6 +362,7 @@ fn evaluate(facts: &Facts, id: &str, instances: &[RscIdx], waiting: &BTreeSet<&s
             .map(|node| facts.nodes[*node].name.to_string())
             .collect(),
         impaired_on: Vec::new(),
+        replicas: Vec::new(),
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod commit;
 mod copy;
+pub mod database;
 mod dry_run;
 mod fencing;
 pub mod form;

@@ -27,6 +27,7 @@ use crate::{
         plan,
         restart::SavedTargetRoles,
     },
+    policy::{RscIdx, facts::Facts},
     terms::CrmExit,
     waiting::InterruptibleWait,
     xml::Element,
@@ -57,7 +58,7 @@ pub struct NewService {
     pub fstype: Option<String>,
 }
 
-fn mistake(text: String) -> Failure {
+pub(super) fn mistake(text: String) -> Failure {
     Failure::usage(format!("nothing was changed: {text}"))
 }
 
@@ -86,11 +87,7 @@ impl NewService {
 
     /// Returns the statements that define the service.
     pub fn statements(&self) -> Result<String, Failure> {
-        let name = &self.name;
-        if !is_id(name) {
-            let hint = "a name begins with a letter or _ and has letters, digits, '-', '_' and '.'";
-            return Err(mistake(format!("{name:?} is not a valid name")).with_hint(hint));
-        }
+        let name = check_name(&self.name)?;
         if self.units.is_empty() && (self.ips.is_empty() || self.check.is_some()) {
             return Err(mistake("the service has no unit".into()).with_hint("name one with --unit"));
         }
@@ -143,49 +140,71 @@ impl NewService {
 
     /// Adds the service to a session, and returns notes for the user.
     pub(super) fn add_to(&self, session: &mut ConfigSession) -> Result<Vec<String>, Failure> {
-        if session.document.find(&self.name).is_some() {
-            let text = format!("nothing was changed: {} exists already", self.name);
-            return Err(Failure::new(CrmExit::EXISTS, text)
-                .with_hint("choose another name, or use crm configure edit"));
-        }
-        add_statements(&mut session.document, &self.statements()?, Mode::Create)?;
-        if missing_fence_device_warning(session.base.root(), &session.changed()).is_none() {
-            return Ok(Vec::new());
-        }
-        let is_empty = session
-            .base
-            .section("resources")
-            .is_none_or(|it| !it.has_children());
-        let is_chosen = ["stonith-enabled", "fencing-enabled"]
-            .iter()
-            .any(|it| options::configured(&session.base, it).is_some());
-        if !is_empty || is_chosen || self.device.is_some() {
-            let text = "nothing was changed: fencing is on, but there is no fence device, so the service could not start";
-            let hint =
-                "configure a fence device, or run: crm configure property stonith-enabled=false";
-            return Err(Failure::new(CrmExit::CONFIG, text).with_hint(hint));
-        }
-        add_statements(
-            &mut session.document,
-            "property stonith-enabled=false",
-            Mode::Update,
-        )?;
-        Ok(vec![
+        add_checked(
+            session,
+            &self.name,
+            &self.statements()?,
+            self.device.is_some(),
+        )
+    }
+}
+
+pub(super) fn check_name(name: &str) -> Result<&str, Failure> {
+    let hint = "a name begins with a letter or _ and has letters, digits, '-', '_' and '.'";
+    match is_id(name) {
+        true => Ok(name),
+        false => Err(mistake(format!("{name:?} is not a valid name")).with_hint(hint)),
+    }
+}
+
+/// Adds the statements of a new service, and turns fencing off if that is safe and it could not start otherwise.
+pub(super) fn add_checked(
+    session: &mut ConfigSession,
+    name: &str,
+    statements: &str,
+    has_shared_storage: bool,
+) -> Result<Vec<String>, Failure> {
+    if session.document.find(name).is_some() {
+        let text = format!("nothing was changed: {name} exists already");
+        return Err(Failure::new(CrmExit::EXISTS, text)
+            .with_hint("choose another name, or use crm configure edit"));
+    }
+    add_statements(&mut session.document, statements, Mode::Create)?;
+    if missing_fence_device_warning(session.base.root(), &session.changed()).is_none() {
+        return Ok(Vec::new());
+    }
+    let is_empty = session
+        .base
+        .section("resources")
+        .is_none_or(|it| !it.has_children());
+    let is_chosen = ["stonith-enabled", "fencing-enabled"]
+        .iter()
+        .any(|it| options::configured(&session.base, it).is_some());
+    if !is_empty || is_chosen || has_shared_storage {
+        let text = "nothing was changed: fencing is on, but there is no fence device, so the service could not start";
+        let hint = "configure a fence device, or run: crm configure property stonith-enabled=false";
+        return Err(Failure::new(CrmExit::CONFIG, text).with_hint(hint));
+    }
+    add_statements(
+        &mut session.document,
+        "property stonith-enabled=false",
+        Mode::Update,
+    )?;
+    Ok(vec![
             "there is no fence device, so stonith-enabled=false is set: a node that is cut off stops the service by itself \
              before another starts it. Set it to true when you add a device"
                 .into(),
         ])
-    }
 }
 
-fn numbered(part: &str, at: usize) -> String {
+pub(super) fn numbered(part: &str, at: usize) -> String {
     match at {
         0 => part.to_owned(),
         _ => format!("{part}{}", at + 1),
     }
 }
 
-fn address(text: &str) -> Result<String, Failure> {
+pub(super) fn address(text: &str) -> Result<String, Failure> {
     let (ip, prefix) = text
         .split_once('/')
         .map_or((text, None), |(ip, prefix)| (ip, Some(prefix)));
@@ -250,6 +269,23 @@ pub(super) fn require_ready_nodes(
     Ok(trial.unchecked)
 }
 
+/// Fails with the first failure of the selected primitives.
+pub(super) fn require_no_failure(
+    facts: &Facts,
+    is_selected: impl Fn(RscIdx) -> bool,
+) -> Result<(), Failure> {
+    let mut failed = facts.failed_ops.iter().filter(|it| is_selected(it.rsc));
+    let Some(it) = failed.find(|it| is_failure(facts, it)) else {
+        return Ok(());
+    };
+    let text = format!(
+        "{} failed: {}",
+        facts.rscs[it.rsc].id,
+        describe_failure(facts, it)
+    );
+    Err(Failure::new(CrmExit::ERROR, text))
+}
+
 /// Waits until a new service serves, and returns its node. Fails at its first failure.
 pub fn await_service(access: &mut dyn Access, name: &str) -> Result<String, Failure> {
     let (ids, mut waiting) = ([name.to_owned()], InterruptibleWait::begin());
@@ -258,18 +294,7 @@ pub fn await_service(access: &mut dyn Access, name: &str) -> Result<String, Fail
         let cib = access.cib()?;
         let facts = facts_of(&cib);
         let group = crate::ops::facts::require_resource(&facts, &cib, name)?;
-        let mut failed = facts
-            .failed_ops
-            .iter()
-            .filter(|it| facts.top_of(it.rsc) == group);
-        if let Some(it) = failed.find(|it| is_failure(&facts, it)) {
-            let text = format!(
-                "{} failed: {}",
-                facts.rscs[it.rsc].id,
-                describe_failure(&facts, it)
-            );
-            return Err(Failure::new(CrmExit::ERROR, text));
-        }
+        require_no_failure(&facts, |it| facts.top_of(it) == group)?;
         let all = services(&cib, &facts, None);
         let parts = services_of(&facts, group, &all);
         match parts
@@ -291,18 +316,39 @@ pub fn await_service(access: &mut dyn Access, name: &str) -> Result<String, Fail
     }
 }
 
-/// Returns the CIB without a group and its members.
+/// Returns the ids of a database's resources, if `name` is one.
+pub(super) fn database_resources(cib: &Cib, name: &str) -> Option<Vec<String>> {
+    let server = cib
+        .section("resources")?
+        .child_by_id("clone", name)?
+        .child("primitive")?;
+    if (server.get("provider"), server.get("type")) != (Some("systole"), Some("postgresql")) {
+        return None;
+    }
+    let resources = cib.section("resources")?;
+    let addresses = (0..).map(|at| format!("{name}-{}", numbered("ip", at)));
+    let addresses = addresses.take_while(|id| resources.child_by_id("primitive", id).is_some());
+    Some(addresses.chain(server.id().map(str::to_owned)).collect())
+}
+
+/// Returns the CIB without a group and its members, or without a database and its addresses.
 pub(super) fn without_service(cib: &Cib, name: &str) -> Result<(Element, Vec<String>), Failure> {
     let group = cib
         .section("resources")
         .and_then(|it| it.child_by_id("group", name));
-    let Some(group) = group else {
-        let text = format!("there is no service {name:?} that is a group");
+    let members = group.map(|it| {
+        it.children_named("primitive")
+            .filter_map(Element::id)
+            .map(str::to_owned)
+            .collect()
+    });
+    let Some(members) = members.or_else(|| database_resources(cib, name)) else {
+        let text = format!("there is no service {name:?} that is a group or a database");
         return Err(Failure::new(CrmExit::NO_SUCH, text)
             .with_hint("see crm service list; delete other resources with crm configure delete"));
     };
     let (mut session, mut notes) = (ConfigSession::new(cib.clone()), Vec::new());
-    for member in group.children_named("primitive").filter_map(Element::id) {
+    for member in &members {
         notes.extend(delete_object(&mut session.document, member)?);
     }
     notes.retain(|it| !it.starts_with(&format!("also deletes {name},")));

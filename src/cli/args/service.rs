@@ -8,8 +8,8 @@ pub enum ServiceCommand {
     /// Run units and addresses together on one node, and wait until they serve
     #[command(
         after_help = "Checks every node first, and writes an ordinary group. If the service fails to start, it is \
-             removed again.\n\nExample:\n  crm service add shop --unit shop.service --ip 192.0.2.100/24 --check \
-             http://localhost:8080/health"
+             removed again.\n\nExamples:\n  crm service add shop --unit shop.service --ip 192.0.2.100/24 --check \
+             http://localhost:8080/health\n  crm service add db --postgresql --ip 192.0.2.101/24"
     )]
     Add(ServiceArgs),
     /// Show the health of each service
@@ -48,10 +48,19 @@ pub struct ServiceArgs {
     /// The health check of the last unit: http://..., https://..., tcp://ADDRESS:PORT or /PROGRAM
     #[arg(long, value_name = "URL")]
     pub check: Option<String>,
+    /// Run replicated PostgreSQL on all nodes, with the addresses on its primary
+    #[arg(long, conflicts_with_all = ["units", "check", "device", "fstype"])]
+    pub postgresql: bool,
+    /// Begin with this node's Debian cluster, such as 15/main, instead of a new one
+    #[arg(long, value_name = "VERSION/NAME", requires = "postgresql")]
+    pub adopt: Option<String>,
+    /// The port of PostgreSQL. Default: 5432
+    #[arg(long, requires = "postgresql")]
+    pub port: Option<u16>,
     /// The device of a file system that is mounted first
     #[arg(long)]
     pub device: Option<String>,
-    /// Its mount point
+    /// Its mount point, or the directory of the database
     #[arg(long)]
     pub directory: Option<String>,
     /// Its type

@@ -12,6 +12,7 @@ pub mod configure;
 mod configure_item;
 mod confirm_fencing;
 mod conflicting_attributes;
+mod database;
 pub mod doctor;
 pub mod drill;
 mod edit;

@@ -17,6 +17,7 @@ use crate::{
 /// Runs a `crm service` subcommand.
 pub(crate) fn run(shell: &mut Shell, command: ServiceCommand) -> Result<(), Failure> {
     match command {
+        ServiceCommand::Add(args) if args.postgresql => super::database::add(shell, args),
         ServiceCommand::Add(args) => add(shell, args),
         ServiceCommand::List { json } => match list_services(&mut *shell.access)? {
             list if json => shell.print_json(&list),
@@ -28,13 +29,19 @@ pub(crate) fn run(shell: &mut Shell, command: ServiceCommand) -> Result<(), Fail
             list => shell.show(&String::from_iter(list.problems.iter().map(format_problem))),
         },
         ServiceCommand::Remove { name } => {
+            let is_group = shell
+                .access
+                .cib()?
+                .section("resources")
+                .is_some_and(|it| it.child_by_id("group", &name).is_some());
             for note in remove_service(&mut *shell.access, &name)? {
                 shell.note(&note);
             }
             shell.reload_unless_changed();
-            shell.print_line(&format!(
-                "{name} is removed, and systemd controls its units again"
-            ))
+            shell.print_line(&match is_group {
+                true => format!("{name} is removed, and systemd controls its units again"),
+                false => format!("{name} is removed, and its data stays on the nodes"),
+            })
         }
     }
 }
@@ -49,6 +56,7 @@ fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
         directory,
         fstype,
         dry_run,
+        ..
     } = args;
     let service = NewService {
         name: name.clone(),

@@ -325,8 +325,13 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
     }
     lines.push(line);
     if cluster.is_some() && access::missing_sections(cib).is_empty() {
-        let unsettled = service::summarize_unsettled(&service::services(cib, facts, cluster));
+        let services = service::services(cib, facts, cluster);
+        let unsettled = service::summarize_unsettled(&services);
         lines.extend(unsettled.map(|text| format!("  * Services: {text}")));
+        let databases = services.values().filter(|it| !it.replicas.is_empty());
+        lines.extend(
+            databases.map(|it| format!("  * Replicas of {}: {}", it.id, it.describe_replicas())),
+        );
     }
     lines
 }

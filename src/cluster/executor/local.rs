@@ -140,13 +140,13 @@ impl LocalResourceTracker {
         group: Option<&ControlGroup>,
     ) -> CallObservation {
         self.update_stop_time(call);
-        let is_process =
-            call.agent.provider.as_deref() == Some("systole") && call.agent.kind == "process";
+        let runs_child = call.agent.provider.as_deref() == Some("systole")
+            && crate::agents::runs_child(&call.agent.kind);
         let cgroup = match group.map(|group| group.path().to_owned()) {
             _ if systemd::is_unit(&call.agent) => {
                 Some(ServiceCgroup::Unit(systemd::unit_name(&call.agent.kind)))
             }
-            path if is_process => path.map(ServiceCgroup::Child),
+            path if runs_child => path.map(ServiceCgroup::Child),
             path => path.map(ServiceCgroup::Agent),
         };
         self.begin_observation_in(&call.rsc, &call.task, cgroup, Ticks::now())
@@ -304,7 +304,7 @@ pub(super) struct CallObservation {
 enum ServiceCgroup {
     /// That of its agent, which may have another daemon run the service.
     Agent(PathBuf),
-    /// That of `ocf:systole:process`, whose service is its own child.
+    /// That of a bundled agent whose service is its own child.
     Child(PathBuf),
     /// That of this unit. Only systemd knows its path, once the unit runs.
     Unit(String),

@@ -356,7 +356,7 @@ fn build_rule(
         Containment::Address
     } else if protection.is_quorum_ending {
         Containment::Never
-    } else if rsc.agent.provider.as_deref() == Some("systole") && kind != "process" {
+    } else if rsc.agent.provider.as_deref() == Some("systole") && !crate::agents::runs_child(kind) {
         Containment::Always
     } else {
         Containment::IfObserved

@@ -27,9 +27,9 @@ mod resource;
 mod tool;
 
 pub use metadata::{OcfMetadata, Parameter, parameter};
+pub use resource::{action_timeout, param, resource};
 pub(crate) use resource::{
-    action_timeout, check_attribute_name, instance, is_enabled, is_recurring, param, remove_state,
-    resource, state_dir, write_state,
+    check_attribute_name, instance, is_enabled, is_recurring, remove_state, state_dir, write_state,
 };
 pub(crate) use tool::{run_tool, run_tool_within};
 
@@ -104,7 +104,7 @@ pub(crate) fn main_async(
 }
 
 /// Runs a future on this thread.
-pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> Result<T, OcfError> {
+pub fn block_on<T>(future: impl Future<Output = T>) -> Result<T, OcfError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
@@ -309,8 +309,8 @@ pub(crate) fn syslog(facility: u8, tag: &str, text: &str) {
     send_to_syslog(facility << 3 | NOTICE, tag, text);
 }
 
-/// Like [`syslog`], for a failure that does not fail an agent's action.
-pub(crate) fn syslog_warning(text: &str) {
+/// Sends a warning to syslog, for a failure that does not fail an agent's action.
+pub fn syslog_warning(text: &str) {
     const DAEMON_WARNING: u8 = 3 << 3 | 4;
     send_to_syslog(DAEMON_WARNING, "systole", text);
 }

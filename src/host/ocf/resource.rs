@@ -9,7 +9,7 @@ use super::{Env, OcfError, parse_bool};
 const DEFAULT_TIMEOUT_MS: u64 = 20_000;
 
 /// Returns a parameter, unless it is missing or empty.
-pub(crate) fn param<'e>(env: &'e Env, name: &str) -> Option<&'e str> {
+pub fn param<'e>(env: &'e Env, name: &str) -> Option<&'e str> {
     let value = env.get(&format!("OCF_RESKEY_{name}"));
     value.map(String::as_str).filter(|it| !it.is_empty())
 }
@@ -36,7 +36,7 @@ pub(crate) fn instance(env: &Env) -> &str {
 }
 
 /// Returns the resource's name without an instance number.
-pub(crate) fn resource(env: &Env) -> &str {
+pub fn resource(env: &Env) -> &str {
     instance(env).split(':').next().unwrap_or_default()
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn is_recurring(env: &Env) -> bool {
 }
 
 /// Returns the time limit of the action.
-pub(crate) fn action_timeout(env: &Env) -> Duration {
+pub fn action_timeout(env: &Env) -> Duration {
     let ms = param(env, "CRM_meta_timeout").and_then(|it| it.parse().ok());
     Duration::from_millis(ms.unwrap_or(DEFAULT_TIMEOUT_MS))
 }

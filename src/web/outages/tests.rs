@@ -25,6 +25,7 @@ impl Script {
         let service = Service {
             active_on: Vec::new(),
             impaired_on: Vec::new(),
+            replicas: Vec::new(),
             id: "db".to_owned(),
             state,
             wanted,

@@ -49,6 +49,8 @@ const MISTAKES: &[(&str, Params<'_>)] = &[
     ("notify", &[]),
     ("ping", &[("pidfile", "/proc")]),
     ("portcheck", &[("port", "http")]),
+    ("postgresql", &[]),
+    ("postgresql", &[("password", "x"), ("port", "http")]),
     ("process", &[("pidfile", "/proc"), ("stop_timeout", "x")]),
     ("vrrp", &[]),
     (

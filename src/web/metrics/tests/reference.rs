@@ -39,10 +39,18 @@ const CIB: &str = "<cib validate-with='pacemaker-4.0' admin_epoch='0' epoch='1' 
         <nvpair id='i2' name='config' value='real_server 10.0.0.1 80 { TCP_CHECK { } }'/>
         </instance_attributes></primitive>
       <primitive id='gw' class='ocf' provider='systole' type='vrrp'/>
+      <clone id='db'><meta_attributes id='m'><nvpair id='m1' name='promotable' value='true'/></meta_attributes>
+        <primitive id='pg' class='ocf' provider='systole' type='postgresql'/></clone>
       <primitive id='power' class='stonith' type='fence_hook'/></resources>
     <constraints><rsc_location id='l' rsc='lb' node='n1' score='100'/></constraints></configuration>
     <status><node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member'
-      expected='member'><lrm id='1'><lrm_resources>
+      expected='member'><transient_attributes id='1'><instance_attributes id='t'>
+      <nvpair id='t1' name='#replica-pg'
+        value='{\"role\":\"synchronous\",\"detail\":\"\",\"lag_bytes\":0,\"pending_restart\":false}'/>
+      </instance_attributes></transient_attributes><lrm id='1'><lrm_resources>
+      <lrm_resource id='pg' class='ocf' provider='systole' type='postgresql'>
+        <lrm_rsc_op id='pg_last_0' operation='start' call-id='2' rc-code='0' op-status='0'
+          interval='0'/></lrm_resource>
       <lrm_resource id='lb' class='ocf' provider='systole' type='VirtualServer'>
         <lrm_rsc_op id='lb_last_0' operation='start' call-id='1' rc-code='0' op-status='0'
           interval='0'/></lrm_resource></lrm_resources></lrm></node_state></status></cib>";
