@@ -49,10 +49,16 @@ def enter(packages, names=("systole", "systole-pacemaker-tools")):
 
 
 class Host:
+    # Gives each host a disk of its own, which a test can fill.
+    disk_mib = None
+
     def __init__(self, name):
         self.name, self.home, self.address = name, SHARED / name, f"192.0.2.1{name[-1]}"
+        sh(f"umount --lazy {self.home}", check=False)
         shutil.rmtree(self.home, ignore_errors=True)
         self.home.mkdir()
+        if self.disk_mib:
+            sh(f"mount -t tmpfs -o size={self.disk_mib}m,mode=755 tmpfs {self.home}")
         self.power_on()
 
     @property
@@ -64,12 +70,12 @@ class Host:
         with open(self.home / "console", "w") as console:
             self.namespaces = Namespaces(["/mnt/boot", self.name], group, console)
         self.namespaces.connect("eth0", f"02:00:00:00:00:0{self.name[-1]}", "br0", self.name)
-        sh(f"cd {self.home}; rm -f cut; touch on")
+        sh(f"cd {self.home}; rm -f cut bmc-off; touch on")
         self.run(f"ip link set eth0 up gso_max_segs 1; ip address add {self.address}/24 brd + dev eth0")
         self.run("ip route add 203.0.113.0/24 via 192.0.2.1")
         os.write(self.namespaces.holder.stdin.fileno(), b"\n")
         threading.Thread(target=self.await_power_cut, args=[self.namespaces], daemon=True).start()
-        need("the boot", lambda: self.succeeds("systemctl is-active dbus"))
+        need("the boot", lambda: not self.is_on or self.succeeds("systemctl is-active dbus"))
 
     def await_power_cut(self, namespaces):
         while namespaces.holder.poll() is None and not (self.home / "cut").exists():

@@ -1,0 +1,309 @@
+"""databases.py DEBS [CASE[=ARGUMENT]...]: replicated PostgreSQL under a writing client, with default settings. Needs root.
+
+`faults=ROUNDS:SEED` injects random faults. `times` prints the client's waits, also for Debian's Patroni.
+"""
+
+import random
+import statistics
+import sys
+import time
+from pathlib import Path
+
+from hosts import HERE, SHARED, Host, enter
+from namespaces import need, within
+from postgresql_hosts import ADDRESS, HOME, INSTALL, Client, Database, Patroni, boot, phase, sql
+
+databases = []
+
+
+def build(*arguments, kind=Database, **options):
+    databases.append(kind(*arguments, **options))
+    return databases[-1]
+
+
+def cut_power(host):
+    """The BMC then reports the host as off. After `Host.crash` it does not, as for a kernel that hangs."""
+    (host.home / "bmc-off").touch()
+    host.crash()
+
+
+def block(host, others, action="add"):
+    """Cuts a host off from the others. The client still reaches it."""
+    if host.is_on:
+        host.run("; ".join(f"ip route {action} blackhole {it.address}" for it in others if it is not host), check=False)
+
+
+def diverge(database):
+    """Gives the primary a commit that no standby has, and cuts its power."""
+    primary = database.primary
+    primary.run("pkill -STOP -f 'walsender systole_replicatio[n]'")
+    sql(primary, "set synchronous_commit = local; create table if not exists unacknowledged (n int); insert into unacknowledged values (1)")
+    primary.crash()
+    need("a new primary", lambda: database.primary)
+    return primary
+
+
+def power_cut(database, host, rng):
+    rng.choice([cut_power, Host.crash])(host)
+    time.sleep(rng.uniform(0, 6))
+
+
+def partition(database, host, rng):
+    block(host, database.hosts)
+    within(rng.uniform(2, 14), lambda: not host.is_on)
+    block(host, database.hosts, "del")
+
+
+def crash(database, host, rng):
+    host.run(rng.choice(["pkill -KILL -x postgres", "pkill -KILL -o -x postgres", "pkill -KILL -f 'postgres: checkpointe[r]'"]), check=False)
+    time.sleep(rng.uniform(0, 3))
+
+
+def full_disk(database, host, rng):
+    filler = host.home / "filler"
+    with open(filler, "wb", buffering=0) as file:
+        try:
+            while file.write(bytes(1 << 20)):
+                pass
+        except OSError:
+            pass
+    if primary := database.primary:
+        primary.run("cd /; timeout 10 runuser -u postgres -- psql -qc 'create table big as select generate_series(1, 500000)' -c 'drop table big'", check=False)
+    time.sleep(rng.uniform(3, 10))
+    filler.unlink()
+
+
+def cut_in_rewind(database, _, rng):
+    need("a primary with a standby", lambda: database.is_whole(), 240)
+    host = diverge(database)
+    need("the boot", lambda: boot(host))
+    need("the rewind", lambda: phase(host) == "Rewinding", pause=0.002)
+    time.sleep(rng.uniform(0, 0.1))
+    rng.choice([host, host, database.primary]).crash()
+
+
+def faults(argument):
+    rounds, seed = (int(it) for it in (argument or "10:1").split(":"))
+    database, rng = build().add(), random.Random(seed)
+    client, count = Client(database), 0
+    while count < rounds:
+        began, names = time.monotonic(), []
+        for _ in range(rng.choice([1, 1, 2])):
+            fault = rng.choice([power_cut, power_cut, partition, partition, crash, crash, full_disk, cut_in_rewind])
+            is_primary = rng.random() < 0.7 and within(15, lambda: database.primary)
+            host = is_primary or rng.choice([it for it in database.standbys if it.is_on] or [database.cluster.any])
+            names.append(f"{fault.__name__} {host.name}{' (primary)' if is_primary else ''}")
+            print(f"{time.strftime('%T')} {names[-1]}")
+            fault(database, host, rng)
+            count += 1
+            for it in database.hosts:
+                if rng.random() < 0.7:
+                    boot(it)
+        need("all replicas", database.is_whole, 120, 1)
+        client.check()
+        print(f"  {count}: longest wait {client.longest_wait(began):.1f} s, whole after {time.monotonic() - began:.0f} s")
+    print(f"{count} faults, {len(client.acknowledged)} acknowledged rows, none lost")
+    client.stop()
+
+
+def measure(name, database, rounds):
+    client = Client(database)
+    events = {
+        "power cut": lambda: cut_power(database.primary),
+        "host crash": lambda: database.primary.crash(),
+        "switchover": lambda: database.switch_over(database.standbys[0]),
+    }
+    for label, act in events.items():
+        waits = []
+        for _ in range(rounds):
+            time.sleep(3)
+            began = time.monotonic()
+            act()
+            client.await_write()
+            time.sleep(1)
+            waits.append(client.longest_wait(began))
+            need("all replicas", database.is_whole, 240, 1)
+        print(f"{name}, {label}: median {statistics.median(waits):.1f} s of {[round(it, 1) for it in waits]}")
+    print(f"{name}: {len(client.lost_rows())} acknowledged rows lost")
+    if not isinstance(database, Patroni):
+        client.check()
+    client.stop()
+    for host in database.hosts:
+        host.crash()
+
+
+def times(argument):
+    rounds = int(argument or 3)
+    measure("Systole", build().add(), rounds)
+    measure("Systole without a fence device", build(has_device=False).add(), rounds)
+    measure("Patroni", build(kind=Patroni), rounds)
+
+
+def repairs(_):
+    database = build().add()
+    client = Client(database)
+    old = diverge(database)
+    need("the rewind", database.is_whole)
+    assert "Heap" in old.output(f"cd /{HOME}/discarded/*; /usr/lib/postgresql/15/bin/pg_waldump $(ls | head -n 1)")
+    assert sql(old, "select to_regclass('unacknowledged')") == ""
+
+    # A slot does not hold more of the log than its bound, and the standby gets a new copy.
+    primary, standby = database.primary, database.standbys[0]
+    primary.run(f"crm -w node standby {standby.name}")
+    sql(primary, "create table filler (n int);" + "insert into filler values (1); select pg_switch_wal(); checkpoint;" * 12)
+    need("the end of the slot", lambda: sql(primary, "select count(*) from pg_replication_slots") == "1")
+    primary.run(f"crm node online {standby.name}")
+    need("the new copy", database.is_whole)
+
+    # A standby that cannot stream is a problem with a cause.
+    standby.run("nft -f - <<<'table inet t { chain out { type filter hook output priority 0; tcp dport 5432 reject with tcp reset; }; }'")
+    need("the problem", lambda: f"cannot reach the primary {primary.name}" in primary.output("crm service problems"))
+    standby.run("nft delete table inet t")
+    need("the standby", database.is_whole)
+
+    for value in 150, 50:
+        primary.run(f"crm -w resource param db-server set settings max_connections={value}")
+        need("the pending restart", lambda: "restart pending" in database.replicas())
+        for _ in range(1 + (value < 100)):
+            primary.run("crm resource restart db")
+        need("all replicas", database.is_whole)
+        assert [sql(it, "show max_connections") for it in database.hosts] == [str(value)] * 3 and "pending" not in database.replicas()
+    assert not primary.succeeds("crm resource param db-server set settings work_mem=lots")
+    primary.run("systemctl start systole-web")
+    need("the metrics", lambda: primary.output("curl -s localhost:9664/metrics").count("systole_replica_lag_bytes{") == 2)
+    client.check()
+
+    # The data outlives the resource and the cluster's record.
+    primary.run(f"crm service remove db && crm service add db --postgresql --ip {ADDRESS}/24")
+    client.check()
+    client.stop()
+
+
+def stale_standby(_):
+    """A standby that lacks commits is not promoted, whatever the operator prefers. The one that has them comes back."""
+    database = build().add()
+    client, primary, (stale, current) = Client(database), database.primary, database.standbys
+    primary.run(f"crm -w node standby {stale.name}")
+    client.await_write()
+    primary.run(f"crm -F -w node standby {current.name}")
+    client.await_write()
+    primary.crash()
+    stale.run(f"crm -F configure location prefer db role=Promoted inf: {stale.name}; crm node online {stale.name}")
+    need("the cause", lambda: f"waits for {primary.name}" in database.replicas())
+    assert not within(10, lambda: database.primary)
+    stale.run(f"crm node online {current.name}")
+    need("all replicas", database.is_whole)
+    client.check()
+    client.stop()
+
+
+def adoption(_):
+    database = build(has_device=False)
+    first, second, third = database.hosts
+    sql(first, "create table old as select 42 as n")
+    sql(second, "create table other as select 7 as n")
+    first.run("echo work_mem=7MB >/etc/postgresql/15/main/conf.d/own.conf; echo host all app 192.0.2.0/24 scram-sha-256 >>/etc/postgresql/15/main/pg_hba.conf")
+    third.run(f"install -d -o postgres /{HOME} /{HOME}/data; echo precious >/{HOME}/data/file")
+    before, command = first.output("crm configure show"), f"crm service add db --postgresql --ip {ADDRESS}/24"
+    for options, causes in [
+        ("", ["use --adopt 15/main", "was not created by Systole"]),
+        ("--adopt 15/other", ["no cluster 15/other"]),
+        ("--adopt 15/main", ["host2", "has data"]),
+    ]:
+        status, text = first.run(f"{command} {options} 2>&1", check=False)
+        assert status and all(it in " ".join(text.replace("│", "").split()) for it in causes), text
+        assert first.output("crm configure show") == before
+    second.run("pg_ctlcluster 15 main stop; echo manual >/etc/postgresql/15/main/start.conf")
+    assert third.output(f"cat /{HOME}/data/file; rm /{HOME}/data/file") == "precious\n"
+    database.add("--adopt 15/main")
+    client = Client(database)
+    assert database.primary is first
+    database.switch_over(third)
+    assert sql(third, "select n, current_setting('work_mem') from old") == "42|7MB"
+    assert second.succeeds("test -s /var/lib/postgresql/15/main/PG_VERSION")
+    client.check()
+    client.stop()
+
+
+def two_nodes_then_three(_):
+    database = build(("voter",) * 2).add()
+    client = Client(database)
+    for _ in range(2):
+        database.primary.crash()
+        client.await_write()
+        need("both replicas", database.is_whole)
+    for host in database.hosts:
+        host.crash()
+    need("the cold start", database.is_whole, 180)
+    new = Host("host3")
+    new.run(f"{INSTALL}; systole join {database.cluster.token('--role voter')} --name host3 --address {new.address}")
+    database.hosts.append(new)
+    need("the new replica", database.is_whole)
+    client.check()
+    client.stop()
+
+
+def upgrade(argument):
+    """Each node replaces PostgreSQL's programs and reboots."""
+    database = build(("voter",) * int(argument or 3)).add()
+    mail = SHARED / "mail"
+    for host in database.hosts:
+        host.run("printf '#!/bin/sh\\ncat >>/mnt/mail\\n' >/usr/local/bin/sendmail; chmod +x /usr/local/bin/sendmail")
+    database.cluster.load("alert mail /var/lib/systole/agents/alert/alert_mail attributes email_sendmail=/usr/local/bin/sendmail to ops@example.org")
+    client, began, primaries = Client(database), time.monotonic(), [database.primary]
+    command = "cd /usr/lib/postgresql/15/bin; cp -p postgres new; mv new postgres; systemctl restart postgresql; touch /upgraded"
+    for host in database.hosts:
+        host.run(f"systemd-run -q systole maintain --reboot -- sh -c '{command}'")
+
+    def is_done():
+        if (primary := database.primary) not in (None, primaries[-1]):
+            primaries.append(primary)
+        return database.is_whole() and all(it.succeeds("test -e /upgraded && systole maintain --status") for it in database.hosts)
+
+    need("the round", is_done, 300)
+    print(database.hosts[0].output("systole maintain --status"))
+    print(f"{len(primaries) - 1} switchovers in {time.monotonic() - began:.0f} s, longest wait {client.longest_wait(began):.1f} s")
+    time.sleep(35)
+    assert len(primaries) <= 3 and not mail.exists(), database.hosts[0].output("crm service problems")
+    client.check()
+    client.stop()
+
+
+def patroni_guide(_):
+    guide = (HERE.parent.parent / "docs/patroni.md").read_text().split("```sh\n")[1].split("```")[0]
+    database = build(kind=Patroni)
+    first, *others = database.hosts
+    first.run(f"systole init --name host1 --address {first.address}")
+    for host in others:
+        need("the daemon", lambda: first.succeeds("systole token"))
+        host.run(f"systole join {first.output('systole token').split()[-1]} --name {host.name} --address {host.address}")
+    for host in database.hosts:
+        host.run(f"printf '127.0.0.1 localhost\\n{host.address} {host.name}\\n' >/etc/hosts")
+    first.run(guide)
+    database.addresses = [ADDRESS]
+    client, began = Client(database), time.monotonic()
+    database.switch_over(database.standbys[0])
+    client.await_write()
+    print(f"switchover: {client.longest_wait(began):.1f} s")
+    need("the standbys", database.is_whole)
+    database.primary.crash()
+    client.await_write()
+    client.stop()
+
+
+CASES = {it.__name__: it for it in (repairs, stale_standby, adoption, two_nodes_then_three, upgrade, patroni_guide, faults, times)}
+
+if __name__ == "__main__":
+    enter(Path(sys.argv[1]).resolve())
+    Host.disk_mib = 900
+    for name, _, argument in (it.partition("=") for it in sys.argv[2:] or CASES):
+        try:
+            CASES[name](argument)
+        except (OSError, AssertionError):
+            for it in (it for it in databases[-1].hosts if it.is_on):
+                print(f"== {it.name}", it.output(f"journalctl -u systole -n 150 -o short-precise; cat /{HOME}/state.json /run/postgresql/systole-*/*.json"))
+                print(it.output("tail -n 25 /var/log/postgresql/*.log; crm status; cibadmin -Q | grep '<replication'"))
+            raise
+        print(f"ok {name}")
+        for host in databases[-1].hosts:
+            host.crash()
