@@ -20,12 +20,8 @@ fn open_to_all(path: &Path) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o711)).expect("chmod succeeds");
 }
 
-#[test]
-fn acls_restrict_the_admin_group() {
-    let is_root = rustix::process::geteuid().is_root();
-    if !crate::fixtures::require(is_root, "only root can run a tool as another user") {
-        return;
-    }
+/// Starts a node whose admin group is that of `nobody`.
+fn node_with_second_admin() -> Node {
     let group = nix::unistd::Group::from_gid(NOBODY.into());
     let group = group
         .ok()
@@ -39,17 +35,58 @@ fn acls_restrict_the_admin_group() {
         .expect("chmod succeeds");
     open_to_all(node.dir.path());
     open_to_all(&node.home());
-    let as_nobody = |line: &str| -> Output {
-        let mut command = Command::new(&program);
-        command
-            .args(line.split(' '))
-            .env("SYSTOLE_DIR", node.home())
-            .env_remove("CIB_file")
-            .uid(NOBODY)
-            .gid(NOBODY)
-            .current_dir("/");
-        command.output().expect("the program starts")
+    node
+}
+
+fn run_as_nobody(node: &Node, line: &str) -> Output {
+    let mut command = Command::new(node.dir.path().join("systole"));
+    command
+        .args(line.split(' '))
+        .env("SYSTOLE_DIR", node.home())
+        .env_remove("CIB_file")
+        .uid(NOBODY)
+        .gid(NOBODY)
+        .current_dir("/");
+    command.output().expect("the program starts")
+}
+
+#[test]
+fn another_users_change_is_confirmed_or_reverted_only_by_force() {
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root can run a tool as another user") {
+        return;
+    }
+    let node = node_with_second_admin();
+    node.ok("crm configure property stonith-enabled=false");
+    let file = node.dir.path().join("new.crm");
+    std::fs::write(&file, "primitive new ocf:systole:Dummy").expect("writable");
+    let as_nobody = |line: &str| {
+        let output = run_as_nobody(&node, line);
+        assert!(output.status.success(), "{line}: {output:?}");
     };
+    let load = format!(
+        "crm configure load update {} --confirm-within 1h",
+        file.display()
+    );
+    as_nobody(&load);
+    for command in ["confirm", "revert"] {
+        let (code, told) = node.refused(&format!("crm configure {command}"));
+        assert!(code == 107 && told.contains("by nobody"), "{code} {told}");
+    }
+    node.ok("crm --force configure revert");
+    assert!(!node.ok("crm configure show").contains("primitive new"));
+    as_nobody(&load);
+    as_nobody("crm configure confirm");
+}
+
+#[test]
+fn acls_restrict_the_admin_group() {
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root can run a tool as another user") {
+        return;
+    }
+    let node = node_with_second_admin();
+    let as_nobody = |line: &str| run_as_nobody(&node, line);
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm configure primitive a ocf:systole:Dummy params passwd=opensesame");
     node.ok("crm configure role some read xpath:/cib deny xpath:\"//nvpair[@name='passwd']\"");

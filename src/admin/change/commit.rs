@@ -264,23 +264,29 @@ pub fn release_undone(access: &mut dyn Access, number: u64) {
     let status = crate::ops::cluster::cluster_status(access);
     if status.is_ok_and(|it| it.trial.is_some_and(|it| it.number == number)) {
         // If this fails, the timer finds nothing to undo.
-        let _ = resolve_unconfirmed_change(access, true, "");
+        let _ = resolve_unconfirmed_change(access, Some(number), true, "");
     }
 }
 
-/// Confirms or rolls back the unconfirmed change. Returns the later values that a rollback has kept.
+/// Confirms or rolls back the unconfirmed change with this number, or else the caller's own. Returns the later values
+/// that a rollback has kept.
 ///
 /// # Errors
-/// Fails if no change is awaiting confirmation, and with `CrmExit::UNSAFE` if later changes depend on one that is to be
-/// rolled back.
+/// Fails if no such change is awaiting confirmation. Fails with `CrmExit::UNSAFE` if it is another user's and is not
+/// named, or if later changes depend on one that is to be rolled back.
 pub fn resolve_unconfirmed_change(
     access: &mut dyn Access,
+    number: Option<u64>,
     keep: bool,
     comment: &str,
 ) -> Result<Vec<String>, Failure> {
     let comment = comment.to_owned();
     Ok(
-        match access.ask(AdminRequest::EndTrial { keep, comment })? {
+        match access.ask(AdminRequest::EndTrial {
+            keep,
+            comment,
+            number,
+        })? {
             AdminResponse::Text(notes) => notes.lines().map(str::to_owned).collect(),
             _ => Vec::new(),
         },

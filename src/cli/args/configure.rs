@@ -245,10 +245,14 @@ pub enum ConfigureCommand {
         how: CommitArgs,
     },
     /// Keep a change that was committed with --confirm-within
-    #[command(after_help = "Example:\n  crm configure confirm")]
+    #[command(
+        after_help = "Another user's change needs --force.\n\nExample:\n  crm configure confirm"
+    )]
     Confirm,
     /// Immediately roll back a change that was committed with --confirm-within
-    #[command(after_help = "Example:\n  crm configure revert")]
+    #[command(
+        after_help = "Another user's change needs --force.\n\nExample:\n  crm configure revert"
+    )]
     Revert,
     /// Roll back the last committed change; same as crm undo
     Undo(UndoArgs),

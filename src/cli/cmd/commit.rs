@@ -23,7 +23,8 @@ use crate::{
     clock,
     failure::Failure,
     language::Document,
-    ops::{configuration::ConfigSession, deletions},
+    ops::{cluster::cluster_status, configuration::ConfigSession, deletions},
+    rpc::UnconfirmedChangeInfo,
     shell::Shell,
     terms::{CrmExit, DateTime, span},
     xml::Element,
@@ -440,15 +441,28 @@ fn require_confirmation(shell: &mut Shell) -> Result<(), Failure> {
     }
 }
 
-/// Confirms or rolls back the unconfirmed change.
+/// Confirms or rolls back the unconfirmed change. Another user's needs a confirmation or `--force`.
 pub(crate) fn resolve_unconfirmed_change(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
-    match change::resolve_unconfirmed_change(&mut *shell.access, keep, "") {
+    let overridable = match shell.force || shell.person {
+        true => cluster_status(&mut *shell.access)?
+            .trial
+            .map(|it| it.number),
+        false => None,
+    };
+    let mut result = change::resolve_unconfirmed_change(&mut *shell.access, None, keep, "");
+    if let Err(refusal) = &result
+        && refusal.message.starts_with(UnconfirmedChangeInfo::FOREIGN)
+    {
+        let hint =
+            "crm cib log shows what became of yours; if you mean this one, run crm with --force";
+        let conflict = std::slice::from_ref(&refusal.message);
+        accept_conflicts(shell, conflict, &CommitArgs::default(), false)
+            .map_err(|it| it.with_hint(hint))?;
+        result = change::resolve_unconfirmed_change(&mut *shell.access, overridable, keep, "");
+    }
+    match result {
         Err(failure) if failure.exit == CrmExit::UNSAFE => {
-            let pending = crate::ops::cluster::cluster_status(&mut *shell.access)?.trial;
-            let Some(number) = pending
-                .map(|it| it.number)
-                .filter(|_| shell.force || shell.person)
-            else {
+            let Some(number) = overridable.filter(|_| !keep) else {
                 return Err(failure.with_hint("to take that back too, run crm with --force"));
             };
             super::undo::undo_change(shell, number, &CommitArgs::default())?;

@@ -98,8 +98,13 @@ impl CommonAdminHandler {
                     .map(AdminResponse::Written)
                     .map_err(Error::from)
             }
-            AdminRequest::EndTrial { keep, comment } => {
-                self.resolve_unconfirmed(caller, *keep, comment).await
+            AdminRequest::EndTrial {
+                keep,
+                comment,
+                number,
+            } => {
+                self.resolve_unconfirmed(caller, *keep, comment, *number)
+                    .await
             }
             AdminRequest::Status => Ok(AdminResponse::Status(Box::new(self.status()))),
             AdminRequest::Token {
@@ -329,6 +334,7 @@ impl CommonAdminHandler {
         caller: &Caller,
         keep: bool,
         comment: &str,
+        named: Option<u64>,
     ) -> Result<AdminResponse, Error> {
         let state = self.raft.barrier().await?;
         let Some(trial) = &state.trial else {
@@ -345,6 +351,27 @@ impl CommonAdminHandler {
             ..cib::Origin::default()
         };
         caller.set_origin(&mut origin, &state.cib);
+        // A caller that comes too late for its own change may find the next user's.
+        if named.is_none() && trial.user != origin.user {
+            return Err(Error::Refused {
+                exit: CrmExit::UNSAFE,
+                message: format!(
+                    "{} (change {} by {} on {})",
+                    UnconfirmedChangeInfo::FOREIGN,
+                    trial.number,
+                    trial.user,
+                    trial.node
+                ),
+            });
+        }
+        if let Some(number) = named.filter(|it| *it != trial.number) {
+            return Err(Error::Refused {
+                exit: CrmExit::NO_SUCH,
+                message: format!(
+                    "change {number} no longer awaits confirmation: see `crm cib log`"
+                ),
+            });
+        }
         let (number, now_s) = (trial.number, clock::wall_s());
         let ended = match keep {
             true => rollback::confirm(&self.raft, number, origin, now_s).await?,
@@ -356,17 +383,7 @@ impl CommonAdminHandler {
         counts::TRIALS.add([if keep { "confirmed" } else { "rolled_back" }]);
         Ok(match conflicts.is_empty() {
             true => AdminResponse::Done,
-            false => AdminResponse::Text(
-                conflicts
-                    .iter()
-                    .map(|it| {
-                        format!(
-                            "{it}
-"
-                        )
-                    })
-                    .collect(),
-            ),
+            false => AdminResponse::Text(conflicts.iter().map(|it| format!("{it}\n")).collect()),
         })
     }
 

@@ -48,6 +48,9 @@ pub enum AdminRequest {
         keep: bool,
         /// The user's comment.
         comment: String,
+        /// The change that the caller means. Without it, only the caller's own change is ended.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        number: Option<u64>,
     },
     /// Returns the cluster name, members, leader and quorum state.
     Status,
@@ -292,6 +295,12 @@ pub struct UnconfirmedChangeInfo {
     pub node: String,
     /// The user's comment.
     pub comment: String,
+}
+
+impl UnconfirmedChangeInfo {
+    /// The beginning of the refusal to end a change that the caller has neither made nor named.
+    #[doc(hidden)]
+    pub const FOREIGN: &str = "the change that awaits confirmation is another user's";
 }
 
 /// A change notification for subscribed tools.

@@ -12,6 +12,7 @@ use super::problem::Problem;
 use super::query_flags::{QueryFlags, take_node};
 use super::request::{ApiRequest, ApiResponse, deserialize_body};
 use super::status::full_status;
+use crate::rpc::UnconfirmedChangeInfo;
 use systole_admin::change::harm::refuse_harm;
 use systole_admin::change::risks::{DeviceCheck, try_on_nodes};
 use systole_admin::change::{
@@ -21,6 +22,7 @@ use systole_admin::change::{
 };
 use systole_admin::duration::parse_seconds;
 use systole_admin::failure::Failure;
+use systole_admin::ops::cluster::cluster_status;
 use systole_admin::ops::config_history::fetch_entry;
 use systole_admin::reports::cluster::Trial;
 
@@ -196,6 +198,9 @@ pub(super) struct EndTrialRequest {
     /// Comment for the configuration history.
     #[serde(default)]
     comment: String,
+    /// Whether to act on the change even if another user has made it.
+    #[serde(default)]
+    force: bool,
 }
 
 impl DesiredConfiguration {
@@ -346,14 +351,23 @@ fn end_trial(request: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Proble
         let hint = "GET /api/v1/trial shows the change that is awaiting confirmation";
         return Err(Failure::usage(text).with_hint(hint).into());
     }
-    let notes = resolve_unconfirmed_change(request.cluster(), keep, &body.comment).map_err(
-        |it| match it.exit {
-            crate::terms::CrmExit::UNSAFE => {
-                it.with_hint("POST /api/v1/changes/NUMBER/undo can take that back too")
-            }
-            _ => it,
-        },
-    )?;
+    let number = match body.force {
+        true => cluster_status(request.cluster())?.trial.map(|it| it.number),
+        false => None,
+    };
+    let with_hint = |it: Failure| {
+        match it.exit {
+        _ if it.message.starts_with(UnconfirmedChangeInfo::FOREIGN) => it.with_hint(
+            "GET /api/v1/changes shows what became of yours; if you mean this one, send \"force\": true",
+        ),
+        crate::terms::CrmExit::UNSAFE => {
+            it.with_hint("POST /api/v1/changes/NUMBER/undo can take that back too")
+        }
+        _ => it,
+    }
+    };
+    let notes = resolve_unconfirmed_change(request.cluster(), number, keep, &body.comment)
+        .map_err(with_hint)?;
     ApiResponse::json(ChangeResult {
         command: format!("crm configure {command}"),
         changed: true,

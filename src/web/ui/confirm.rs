@@ -39,11 +39,11 @@ pub(super) fn confirm_or_revert(
             ));
         }
         match (
-            resolve_unconfirmed_change(&mut *context.user_access(), keep, ""),
+            resolve_unconfirmed_change(&mut *context.user_access(), shown, keep, ""),
             pending,
         ) {
             // The preview names what depends on the change.
-            (Err(failure), Some(number)) if failure.exit == CrmExit::UNSAFE => {
+            (Err(failure), Some(number)) if !keep && failure.exit == CrmExit::UNSAFE => {
                 return Ok(PageResponse::Redirect(format!(
                     "/configuration/changes/{number}/undo"
                 )));

@@ -50,6 +50,7 @@ impl UiPermission {
             Self::EndTrial => AdminRequest::EndTrial {
                 keep: true,
                 comment: String::new(),
+                number: None,
             },
             Self::CleanUp => AdminRequest::Cleanup {
                 rsc: None,

@@ -53,7 +53,7 @@ fn editor_conflict(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     );
     accept(anna, &["has set passwd of job", "migration-limit=3"]);
     anna.leave_by("#plan .do");
-    stage.crm(&["configure", "confirm"]);
+    stage.crm(&["--force", "configure", "confirm"]);
     let text = saved(stage);
     assert!(
         ["passwd=mine", "batch-limit=7", "migration-limit=3"]
@@ -82,7 +82,7 @@ fn staged_conflict(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     anna.loses("#plan", "doomed");
     accept(anna, &["has set fake of job"]);
     anna.leave_by("#commit");
-    stage.crm(&["configure", "confirm"]);
+    stage.crm(&["--force", "configure", "confirm"]);
     assert!(saved(stage).contains("fake=staged") && !saved(stage).contains("doomed"));
 }
 
@@ -116,7 +116,7 @@ fn confirmed_meanwhile(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     anna.loses("body", "rolls back in");
     anna.leave_by("#commit");
     anna.reads("#trial", &["rolls back in"]);
-    stage.crm(&["configure", "confirm"]);
+    stage.crm(&["--force", "configure", "confirm"]);
 }
 
 fn ticks(_: &Stage<'_>, anna: &Browser, _: &Browser) {
