@@ -141,6 +141,24 @@ pub fn edit(
     access.apply_patch(&old, &new)
 }
 
+/// Fails if this node is cut off, so that the CIB that it has just returned may be stale. For answers that involve no
+/// write, which the daemon would reject itself.
+#[doc(hidden)]
+pub fn require_quorum(access: &mut dyn Access) -> Result<(), Failure> {
+    let Some(Ok(AdminResponse::Status(status))) =
+        access.live().then(|| access.ask(AdminRequest::Status))
+    else {
+        return Ok(());
+    };
+    // A node that has just found its leader has no lease yet, but its reads are current.
+    if status.more["alone"] != true && (status.quorate || status.leader.is_some()) {
+        return Ok(());
+    }
+    let text = "this node has no quorum, so its copy of the configuration may be out of date";
+    Err(Failure::new(CrmExit::QUORUM, text)
+        .with_hint("use a node that has quorum; `crm cluster status` shows the missing nodes"))
+}
+
 /// Returns the configuration sections that the policy engine needs but `cib` lacks.
 #[doc(hidden)]
 pub fn missing_sections(cib: &Cib) -> Vec<&'static str> {

@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::loopback::Node;
+use crate::loopback::{Cluster, Node};
 use crate::wait::until;
 
 fn node() -> Node {
@@ -279,4 +279,37 @@ fn a_file_is_verified_without_a_cluster() {
         let (is_valid, told) = verify(text);
         assert!(!is_valid && told.contains(why), "{text}: {told}");
     }
+}
+
+#[test]
+fn a_node_without_quorum_answers_no_drift_check() {
+    let mut cluster = Cluster::start();
+    cluster.say(1, "crm configure property stonith-enabled=false");
+    cluster.say(
+        1,
+        "crm configure primitive db ocf:systole:Dummy meta target-role=Stopped",
+    );
+    let file = cluster.home(3).join("all.crm").display().to_string();
+    cluster.say(3, &format!("crm configure save {file}"));
+    for daemon in &mut cluster.daemons[..2] {
+        daemon.kill().unwrap();
+        daemon.wait().unwrap();
+    }
+    cluster.eventually("n3 knows that it is cut off", |it| {
+        it.file("log3")
+            .contains("applying no-quorum-policy locally")
+    });
+    for words in [
+        &["crm", "apply", "-f", &file][..],
+        &["crm", "apply", "-f", &file, "--dry-run", "--exit-code"],
+        &["crm", "undo", "--dry-run"],
+        &["crm", "resource", "stop", "db"],
+    ] {
+        let (is_answered, told) = cluster.run(3, words);
+        assert!(
+            !is_answered && told.contains("no quorum"),
+            "{words:?}: {told}"
+        );
+    }
+    cluster.say(3, "crm configure show");
 }

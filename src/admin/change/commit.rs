@@ -2,8 +2,9 @@
 //! condition that the configuration is still the same.
 
 use crate::{
-    access::Access,
+    access::{Access, require_quorum},
     cib::{Cib, edit::conditional_patch, patch},
+    clock,
     failure::Failure,
     rpc::{AdminRequest, AdminResponse},
     terms::CrmExit,
@@ -100,6 +101,10 @@ pub fn commit_with_check(
         if change.is_daemon_action() {
             return perform_action(access, change, options, old);
         }
+        // With that policy, the daemon stores attributes without quorum.
+        if !clock::effective_options(&old).ignores_quorum() {
+            require_quorum(access)?;
+        }
         let mut evaluated = change.evaluate(access, old)?;
         let notes = check(access, evaluated.old.root(), evaluated.final_cib())?;
         evaluated.notes.extend(notes);
@@ -114,6 +119,9 @@ pub fn commit_with_check(
         }
         let (old, new) = (evaluated.old.root(), evaluated.final_cib());
         let changed = !patch::diff(old, new).changes.is_empty();
+        if !changed {
+            require_quorum(access)?;
+        }
         let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);
         if !changed || write_if_unchanged(access, old, new, options.confirm_within_s)? {
             if let ChangeRequest::Undo { number } = change {

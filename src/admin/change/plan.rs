@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::masking::masker_for;
 use crate::{
-    access::Access,
+    access::{Access, require_quorum},
     analysis::forecast::{
         self, ChangeWarning, Forecast, ForecastObject, Interruption, PlacementMap,
     },
@@ -254,8 +254,8 @@ pub fn config_version(cib: &Cib) -> String {
 /// Computes the effect of a change without applying it.
 ///
 /// # Errors
-/// Fails if the change is invalid, or if the user may not read enough of the CIB to compute its
-/// effect.
+/// Fails if the change is invalid, if the node has no quorum, or if the user may not read enough of
+/// the CIB to compute its effect.
 pub fn plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<Plan, Failure> {
     plan_with_check(access, change, |_, _| Ok(Vec::new()))
 }
@@ -271,6 +271,9 @@ pub fn plan_with_check(
     check: impl FnOnce(&Element, &Element) -> Result<Vec<String>, Failure>,
 ) -> Result<Plan, Failure> {
     let old = access.deciding()?;
+    if !change.can_restore_quorum() {
+        require_quorum(access)?;
+    }
     let mut evaluated = change.evaluate(access, old)?;
     let notes = check(evaluated.old.root(), evaluated.final_cib())?;
     evaluated.notes.extend(notes);

@@ -188,6 +188,17 @@ impl ChangeRequest {
         }
     }
 
+    /// Whether the change is a way out of a loss of quorum, and so has to work without it.
+    pub(super) fn can_restore_quorum(&self) -> bool {
+        matches!(
+            self,
+            Self::Node {
+                operation: NodeOperation::Fence | NodeOperation::Confirm,
+                ..
+            }
+        )
+    }
+
     /// Returns the equivalent shell command. A configuration text is represented as a file.
     pub fn command_line(&self) -> String {
         match self {

@@ -6,6 +6,7 @@ mod preview;
 
 use super::secret;
 use crate::{
+    access::require_quorum,
     analysis::{
         forecast,
         requested_state::{RequestedState, changed_primitives},
@@ -54,7 +55,10 @@ fn commit_session(
         true => merge_into_current(shell, &old, &new, options, force)?,
         false => (old, new),
     };
-    let result = report_findings(shell, validate::validate_load(&old, &new, is_import), force)
+    let result = reject_stale_copy(shell, &old, &new, options)
+        .and_then(|()| {
+            report_findings(shell, validate::validate_load(&old, &new, is_import), force)
+        })
         .and_then(|()| protect_omitted(shell, &old, &new, options, force))
         .and_then(|()| match needs_preview(shell, options) {
             true => Ok(()),
@@ -81,6 +85,25 @@ fn commit_session(
             }
             Err(failure)
         }
+    }
+}
+
+/// Fails on a node without quorum. A plain write is left to the daemon, which stores attributes there if
+/// `no-quorum-policy` is `ignore`.
+fn reject_stale_copy(
+    shell: &mut Shell,
+    old: &Element,
+    new: &Element,
+    options: &CommitArgs,
+) -> Result<(), Failure> {
+    let is_plain_write = !needs_preview(shell, options)
+        && shell.secrets.is_empty()
+        && old.descend(&["configuration", "resources"])
+            == new.descend(&["configuration", "resources"])
+        && !patch::diff(old, new).changes.is_empty();
+    match is_plain_write {
+        true => Ok(()),
+        false => require_quorum(&mut *shell.access),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Shows the transition for a CIB in `crm_simulate` format.
 
 use crate::{
+    access::require_quorum,
     cmd::simulate::{self, SimulationOutput, Source},
     failure::Failure,
     shell::Shell,
@@ -11,6 +12,9 @@ use crate::{
 /// Simulates the pending changes.
 pub(super) fn simulate_pending(shell: &mut Shell, what: SimulationOutput) -> Result<(), Failure> {
     let root = shell.session()?.changed();
+    if shell.session()?.is_changed() {
+        require_quorum(&mut *shell.access)?;
+    }
     simulate_cib(shell, root, what)
 }
 

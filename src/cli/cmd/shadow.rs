@@ -204,7 +204,9 @@ pub(crate) fn diff(shell: &mut Shell, xml: bool) -> Result<(), Failure> {
     let name = named_or_active_shadow(shell, None)?;
     let file = access::shadow_file(OsStr::new(&name));
     let copy = read(&file)?;
-    let live = open_without_shadow().cib()?;
+    let mut cluster = open_without_shadow();
+    let live = cluster.cib()?;
+    access::require_quorum(&mut *cluster)?;
     let empty = Element::new("configuration");
     let (old, new) = (
         live.configuration().unwrap_or(&empty),

@@ -297,7 +297,6 @@ pub(super) fn commit_or_plan(
 
 pub(super) fn preview_change(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let (desired, mut options): (DesiredConfiguration, _) = parse_change_body(request)?;
-    // A preview changes nothing, so it works without quorum.
     options.dry_run = true;
     commit_or_plan(request, &desired.change(), options)
 }
