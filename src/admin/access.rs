@@ -129,16 +129,59 @@ pub trait Access {
     }
 }
 
-/// Edits the CIB with a single patch. Returns whether anything changed.
+/// Maximum number of attempts of an edit. Each failed one means that another client has succeeded.
+const MAX_EDIT_ATTEMPTS: usize = 100;
+
+/// Edits the CIB with a single patch. If another client changes the configuration first, `modify` is called again with
+/// the new CIB. Returns whether anything changed.
 #[doc(hidden)]
 pub fn edit(
     access: &mut dyn Access,
-    modify: impl FnOnce(&mut Element) -> Result<(), Failure>,
+    mut modify: impl FnMut(&mut Element) -> Result<(), Failure>,
 ) -> Result<bool, Failure> {
-    let old = access.cib()?.into_root();
-    let mut new = old.clone();
-    modify(&mut new)?;
-    access.apply_patch(&old, &new)
+    let mut old = access.cib()?;
+    for _ in 0..MAX_EDIT_ATTEMPTS {
+        let mut new = old.root().clone();
+        modify(&mut new)?;
+        let failure = match write_edit(access, &old, &new) {
+            Err(failure) if access.live() && may_have_lost_race(&failure) => failure,
+            result => return result,
+        };
+        let current = access.cib()?;
+        let epochs = |cib: &Cib| (cib.version().admin_epoch, cib.version().epoch);
+        if epochs(&current) == epochs(&old) && current.configuration() == old.configuration() {
+            return Err(failure);
+        }
+        old = current;
+    }
+    let text = "nothing was changed: the configuration kept changing";
+    Err(Failure::new(CrmExit::OLD, text).with_hint("repeat the command"))
+}
+
+/// Whether a write was certainly not applied, and another change could be the reason.
+fn may_have_lost_race(failure: &Failure) -> bool {
+    [CrmExit::NO_SUCH, CrmExit::CONFIG, CrmExit::ERROR].contains(&failure.exit)
+}
+
+/// Writes an edit, on the condition that the configuration is still that of `old`: a patch that deletes an emptied set
+/// would also delete what another client has just added to it.
+fn write_edit(access: &mut dyn Access, old: &Cib, new: &Element) -> Result<bool, Failure> {
+    // What such a node stores without quorum is committed later, onto any version.
+    let is_deferred = |access: &mut dyn Access| {
+        clock::effective_options(old).ignores_quorum() && require_quorum(access).is_err()
+    };
+    if !access.live() || is_deferred(access) {
+        return access.apply_patch(old.root(), new);
+    }
+    if cib::patch::diff(old.root(), new).changes.is_empty() {
+        return require_quorum(access).map(|()| false);
+    }
+    if old.configuration() == new.child("configuration") {
+        return access.apply_patch(old.root(), new);
+    }
+    let mut command = cib::edit::conditional_patch(old.root(), new);
+    "crm".clone_into(&mut command.origin.client);
+    access.write(command).map(|_| true)
 }
 
 /// Fails if this node is cut off, so that the CIB that it has just returned may be stale. For answers that involve no

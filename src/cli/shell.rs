@@ -138,7 +138,7 @@ impl Shell {
     /// Edits the CIB with a single patch and, if requested, waits for the resulting actions.
     pub fn edit(
         &mut self,
-        work: impl FnOnce(&mut Element) -> Result<(), Failure>,
+        work: impl FnMut(&mut Element) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let changed = access::edit(&mut *self.access, work)?;
         self.settle(changed)

@@ -313,3 +313,38 @@ fn a_node_without_quorum_answers_no_drift_check() {
     }
     cluster.say(3, "crm configure show");
 }
+
+#[test]
+fn concurrent_one_line_changes_all_apply() {
+    let node = node();
+    let mut lines = vec!["crm resource stop db".to_owned()];
+    for n in 0..4 {
+        lines.push(format!("crm resource meta db set shell{n} {n}"));
+        lines.push(format!("crm_resource -r db --meta -p tool{n} -v {n}"));
+        lines.push(format!("crm node utilization n1 set node{n} {n}"));
+        lines.push(format!("crm configure rsc_defaults default{n}={n}"));
+    }
+    let start = |line: &String| {
+        let words = Vec::from_iter(line.split(' '));
+        let mut command = node.launcher.command(&node.home(), &words);
+        command
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap()
+    };
+    let children = Vec::from_iter(lines.iter().map(start));
+    let outputs = Vec::from_iter(
+        children
+            .into_iter()
+            .map(|it| it.wait_with_output().unwrap()),
+    );
+    for (line, output) in lines.iter().zip(outputs) {
+        assert!(output.status.success(), "{line}: {output:?}");
+    }
+    assert_configured(&node, &["target-role=Stopped"], &[]);
+    for n in 0..4 {
+        let pairs = ["shell", "tool", "node", "default"].map(|it| format!("{it}{n}={n}"));
+        assert_configured(&node, &pairs.each_ref().map(String::as_str), &[]);
+    }
+}

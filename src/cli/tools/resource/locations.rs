@@ -1,6 +1,7 @@
 //! `--move`, `--ban`, `--clear`: manage location constraints with well-known ids.
 
 use crate::{
+    access::edit,
     cib::Cib,
     clock,
     failure::Failure,
@@ -281,20 +282,21 @@ fn replace_constraints(
     let configured = root.descend(&["configuration", "constraints"]);
     let removed = configured.into_iter().flat_map(Element::children);
     let removed = removed.filter(|it| should_remove(it)).map(|it| (it, None));
-    let (mut old, mut new) = (root.clone(), root.clone());
-    for (replaced, by) in removed.chain(added.iter().map(|it| (it, Some(it)))) {
-        let constraints = new
-            .child_or_new("configuration")
-            .child_or_new("constraints");
-        constraints.retain_children(|it| it.id() != replaced.id());
-        by.into_iter().for_each(|it| constraints.push(it.clone()));
-        if !tool.access.live() {
-            tool.access.apply_patch(&old, &new)?;
-            old = tool.access.cib()?.into_root();
-            new = old.clone();
-        }
+    let steps = Vec::from_iter(removed.chain(added.iter().map(|it| (it, Some(it)))));
+    let steps_per_write = if tool.access.live() { usize::MAX } else { 1 };
+    for steps in steps.chunks(steps_per_write) {
+        edit(&mut *tool.access, |root| {
+            let constraints = root
+                .child_or_new("configuration")
+                .child_or_new("constraints");
+            for (replaced, by) in steps {
+                constraints.retain_children(|it| it.id() != replaced.id());
+                by.iter().for_each(|it| constraints.push((*it).clone()));
+            }
+            Ok(())
+        })?;
     }
-    tool.access.apply_patch(&old, &new).map(drop)
+    Ok(())
 }
 
 /// Whether a constraint's lifetime has expired.

@@ -3,6 +3,7 @@
 //! on both a clone and its child, so that the two do not get conflicting values.
 
 use crate::{
+    access::edit,
     cib::{self, Cib, Command, Op, Target},
     failure::Failure,
     ops::{
@@ -90,8 +91,7 @@ pub(super) fn set(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fail
     members.retain(|member| !owners.contains(member));
     let mut settings = Element::new("resource-settings");
     for owner in members.into_iter().chain(owners) {
-        let root = tool.access.cib()?.into_root();
-        settings.push(set_pair(tool, &root, options, kind, &owner, value)?);
+        settings.push(set_pair(tool, options, kind, &owner, value)?);
     }
     if options.recursive {
         tool.element(settings);
@@ -144,21 +144,25 @@ fn delete_pair(
     owner: &str,
 ) -> Result<(), Failure> {
     let name = options.argument.as_str();
-    let cib = tool.access.cib()?;
-    let root = cib.root();
-    let (element, _) = object::find_resource_element(root, owner)
-        .ok_or_else(|| unknown_resource_error(root, owner))?;
-    let Some(pair) = find_nvpair(element, options, kind).and_then(Element::id) else {
+    let mut deleted = None;
+    edit(&mut *tool.access, |root| {
+        let (element, _) = object::find_resource_element(root, owner)
+            .ok_or_else(|| unknown_resource_error(root, owner))?;
+        deleted = find_nvpair(element, options, kind)
+            .and_then(Element::id)
+            .map(str::to_owned);
+        if let Some(pair) = &deleted {
+            object::with_resource(root, owner, &mut |element| {
+                for set in element.children_mut().filter(|set| set.is(kind.tag())) {
+                    set.retain_children(|other| other.id() != Some(pair));
+                }
+            });
+        }
+        Ok(())
+    })?;
+    let Some(pair) = deleted else {
         return Ok(());
     };
-    let pair = pair.to_owned();
-    let mut new = root.clone();
-    object::with_resource(&mut new, owner, &mut |element| {
-        for set in element.children_mut().filter(|set| set.is(kind.tag())) {
-            set.retain_children(|other| other.id() != Some(&pair));
-        }
-    });
-    tool.access.apply_patch(root, &new)?;
     options.inform(
         tool,
         &format!("Deleted '{owner}' option: id={pair} name={name}"),
@@ -276,31 +280,32 @@ fn print_ambiguous_matches(
 /// Writes one nvpair. Returns the change as an XML element.
 fn set_pair(
     tool: &mut Tool,
-    root: &Element,
     options: &CrmResourceArgs,
     kind: AttributeSetKind,
     owner: &str,
     value: &str,
 ) -> Result<Element, Failure> {
     let name = options.argument.as_str();
-    let (element, _) = object::find_resource_element(root, owner)
-        .ok_or_else(|| unknown_resource_error(root, owner))?;
-    let existing_id = find_nvpair(element, options, kind).and_then(Element::id);
     let set_id = match &options.set_id {
         Some(id) => id.clone(),
         None => format!("{owner}-{}", kind.tag()),
     };
-    let pair_id = match (existing_id, &options.pair_id) {
-        (Some(id), _) => id.to_owned(),
-        (None, Some(id)) => id.clone(),
-        (None, None) => id_of(&format!("{set_id}-{name}")),
-    };
-    let mut new = root.clone();
-    let exists = existing_id.is_some();
-    object::with_resource(&mut new, owner, &mut |element| {
-        upsert_nvpair(element, kind, exists, &set_id, &pair_id, name, value);
-    });
-    tool.access.apply_patch(root, &new)?;
+    let (mut tag, mut pair_id, mut exists) = (String::new(), String::new(), false);
+    edit(&mut *tool.access, |root| {
+        let (element, _) = object::find_resource_element(root, owner)
+            .ok_or_else(|| unknown_resource_error(root, owner))?;
+        let existing_id = find_nvpair(element, options, kind).and_then(Element::id);
+        pair_id = match (existing_id, &options.pair_id) {
+            (Some(id), _) => id.to_owned(),
+            (None, Some(id)) => id.clone(),
+            (None, None) => id_of(&format!("{set_id}-{name}")),
+        };
+        (tag, exists) = (element.tag().to_owned(), existing_id.is_some());
+        object::with_resource(root, owner, &mut |element| {
+            upsert_nvpair(element, kind, exists, &set_id, &pair_id, name, value);
+        });
+        Ok(())
+    })?;
     let set_suffix = if exists {
         String::new()
     } else {
@@ -317,9 +322,7 @@ fn set_pair(
     let set = Element::new(kind.tag())
         .with("id", &set_id)
         .with_child(pair);
-    Ok(Element::new(element.tag())
-        .with("id", owner)
-        .with_child(set))
+    Ok(Element::new(&tag).with("id", owner).with_child(set))
 }
 
 fn upsert_nvpair(
