@@ -244,6 +244,9 @@ fn a_secret_is_applied_with_its_resource() {
     assert!(node.ok("crm resource status app").contains("running on"));
     assert_configured(&node, &["lrm://"], &["hunter2"]);
     assert_eq!(apply("hunter2", &[]), (0, "unchanged\n".into()));
+    assert_eq!(apply("hunter2", &["--confirm-within", "5m"]).0, 0);
+    assert_eq!(apply("other", &["--confirm-within", "5m"]).0, 64);
+    assert_eq!(node.ok("crm resource secret app show passwd"), "hunter2\n");
     assert_eq!(apply("other", &[]), (0, "changed: ~app.passwd\n".into()));
     assert_eq!(apply("", &[]).0, 65);
 }

@@ -56,6 +56,7 @@ fn commit_session(
         false => (old, new),
     };
     let result = reject_stale_copy(shell, &old, &new, options)
+        .and_then(|()| secret::refuse_irreversible(shell, &old, options))
         .and_then(|()| {
             report_findings(shell, validate::validate_load(&old, &new, is_import), force)
         })

@@ -189,6 +189,34 @@ pub(super) fn try_with_pending(
     Ok(trial)
 }
 
+fn is_in_use(cib: &Element, secret: &Secret) -> bool {
+    let resource = object::find_resource_element(cib, &secret.rsc);
+    resource.and_then(|(it, _)| object::get_nvpair(it, AttributeSetKind::Params, &secret.param))
+        == Some(REFERENCE)
+}
+
+/// Fails if a change with automatic rollback would replace a secret that `old` uses. The rollback restores only the
+/// configuration, because no earlier value of a secret is stored.
+pub(super) fn refuse_irreversible(
+    shell: &Shell,
+    old: &Element,
+    options: &args::CommitArgs,
+) -> Result<(), Failure> {
+    let used = shell.secrets.iter().filter(|it| is_in_use(old, it));
+    let names = Vec::from_iter(used.map(|it| format!("{}.{}", it.rsc, it.param)));
+    if names.is_empty() || options.confirm_within.is_none() {
+        return Ok(());
+    }
+    let text = format!(
+        "nothing was changed: --confirm-within could not restore the current secret {}",
+        names.join(", ")
+    );
+    Err(Failure::usage(text).with_hint(
+        "apply and confirm the file with the current secret first, then apply it with the new one \
+         and without --confirm-within",
+    ))
+}
+
 /// Runs the write of a commit, and stores the command's secrets: new ones before it, so that no start misses one, and
 /// those that are in use after it, so that a rejected commit changes nothing.
 pub(super) fn store_pending_around<T>(
@@ -196,15 +224,9 @@ pub(super) fn store_pending_around<T>(
     old: &Element,
     write: impl FnOnce(&mut Shell) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let (used, new): (Vec<_>, Vec<_>) =
-        std::mem::take(&mut shell.secrets)
-            .into_iter()
-            .partition(|it| {
-                let resource = object::find_resource_element(old, &it.rsc);
-                resource.and_then(|(element, _)| {
-                    object::get_nvpair(element, AttributeSetKind::Params, &it.param)
-                }) == Some(REFERENCE)
-            });
+    let (used, new): (Vec<_>, Vec<_>) = std::mem::take(&mut shell.secrets)
+        .into_iter()
+        .partition(|it| is_in_use(old, it));
     for it in &new {
         distribute_secret(shell, &file_of(it), &it.value)?;
     }
