@@ -351,3 +351,32 @@ fn concurrent_one_line_changes_all_apply() {
         assert_configured(&node, &pairs.each_ref().map(String::as_str), &[]);
     }
 }
+
+#[test]
+fn a_file_lifts_no_hold_unnoticed() {
+    let node = node();
+    node.ok("crm node attribute n1 set site a");
+    let file = write(&node, "all.crm", &node.ok("crm configure save -"));
+    for (hold, named) in [
+        ("node standby n1", "takes n1 out of standby"),
+        ("node maintenance n1", "takes n1 out of maintenance"),
+        ("resource stop db", "starts db"),
+        (
+            "resource move db n1 for 1h",
+            "removes the move cli-prefer-db",
+        ),
+    ] {
+        node.ok(&format!("crm -w --force {hold}"));
+        let (code, told) = node.refused(&format!("crm apply -f {file} --safe"));
+        assert!(code == 107 && told.contains(named), "{hold}: {code} {told}");
+        let told = String::from_utf8(node.run(&["crm", "apply", "-f", &file]).stderr).unwrap();
+        assert!(told.contains(named), "{hold}: {told}");
+    }
+    node.ok("crm resource stop db");
+    let output = node.run(&["crm", "configure", "load", "update", &file]);
+    assert!(
+        String::from_utf8(output.stderr)
+            .unwrap()
+            .contains("starts db")
+    );
+}

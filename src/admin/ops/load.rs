@@ -115,6 +115,9 @@ pub fn load(
         notes.extend(keep_agent_state(session, &old));
         let omitted = deletions::deleted_resources(&old, session.document.configuration());
         session.omitted.extend(omitted);
+    }
+    // An update replaces whole objects, and with them their holds.
+    if mode == LoadMode::Replace || live {
         let removed =
             safeguards::removed_safeguards(&old, session.document.configuration(), clock::wall_s());
         notes.extend(removed.iter().map(|text| format!("{name} {text}")));

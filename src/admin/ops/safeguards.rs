@@ -1,8 +1,14 @@
-//! Detects when a configuration change removes a safeguard: agent state, a hold or a ban.
+//! Detects when a configuration change removes a safeguard: agent state, or a hold such as a standby, a stop or a ban.
 
-use crate::{cib::config::moves::Move, terms::text, xml::Element};
+use std::collections::BTreeMap;
 
-use super::agent_state;
+use crate::{
+    cib::config::moves::Move,
+    terms::{Role, text},
+    xml::Element,
+};
+
+use super::{agent_state, object::is_resource};
 
 /// Describes each safeguard that the configuration `old` has and `new` lacks.
 pub fn removed_safeguards(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
@@ -23,29 +29,96 @@ pub fn removed_safeguards(old: &Element, new: &Element, now_s: i64) -> Vec<Strin
     if level_limit(new) > level_limit(old) {
         removed.push("lifts level-limit, which can make a downgrade impossible".to_owned());
     }
-    for (flag, value) in [("maintenance", true), ("is-managed", false)] {
-        for owner in nodes_and_resources(old).filter(|it| has_flag(it, flag, value)) {
+    removed.extend(lifted_flags(old, new));
+    removed.extend(lifted_stops(old, new));
+    removed.extend(lifted_moves(old, new, now_s));
+    removed
+}
+
+fn lifted_flags(old: &Element, new: &Element) -> Vec<String> {
+    let mut lifted = Vec::new();
+    for (flag, value) in [
+        ("maintenance", true),
+        ("standby", true),
+        ("is-managed", false),
+    ] {
+        let owners = nodes_and_resources(old).filter(|it| flag != "standby" || it.is("node"));
+        for owner in owners.filter(|it| has_flag(it, flag, value)) {
             let same = nodes_and_resources(new)
                 .find(|it| it.tag() == owner.tag() && name(it) == name(owner));
             if same.is_some_and(|it| !has_flag(it, flag, value)) {
-                removed.push(match value {
-                    true => format!("takes {} out of maintenance", name(owner)),
+                lifted.push(match value {
+                    true => format!("takes {} out of {flag}", name(owner)),
                     false => format!("makes {} managed again", name(owner)),
                 });
             }
         }
     }
+    lifted
+}
 
-    let constraints = old.child("constraints").into_iter();
-    let moves = constraints.flat_map(Element::children);
-    let moves = moves.filter_map(|constraint| Move::from_constraint(constraint, now_s));
-    for ban in moves.filter(|it| it.ban && !it.is_expired(now_s)) {
-        if new.find_id(&ban.id).is_none() && nodes_and_resources(new).any(|it| name(it) == ban.rsc)
-        {
-            removed.push(format!("removes the ban {}", ban.id));
+/// Compares primitives and bundles, so that a stop may move between a group and its members.
+fn lifted_stops(old: &Element, new: &Element) -> Vec<String> {
+    let after = stopped_by(new);
+    let lifted = stopped_by(old)
+        .into_iter()
+        .filter(|(id, _)| after.get(id) == Some(&None));
+    let mut owners = Vec::from_iter(lifted.filter_map(|(_, owner)| owner));
+    owners.sort_unstable();
+    owners.dedup();
+    owners
+        .iter()
+        .map(|it| format!("starts {it}, which was stopped on request"))
+        .collect()
+}
+
+/// Returns for each primitive and bundle the resource, if any, whose `target-role` stops it.
+fn stopped_by(configuration: &Element) -> BTreeMap<&str, Option<&str>> {
+    fn visit<'a>(
+        parent: &'a Element,
+        inherited: Option<&'a str>,
+        found: &mut BTreeMap<&'a str, Option<&'a str>>,
+    ) {
+        for rsc in parent.children().filter(|it| is_resource(it.tag())) {
+            let is_stopped =
+                values(rsc, "target-role").any(|it| Role::parse(it) == Some(Role::Stopped));
+            let owner = inherited.or(is_stopped.then(|| name(rsc)));
+            if rsc.is("primitive") || rsc.is("bundle") {
+                found.insert(name(rsc), owner);
+            }
+            visit(rsc, owner, found);
         }
     }
-    removed
+    let mut found = BTreeMap::new();
+    if let Some(resources) = configuration.child("resources") {
+        visit(resources, None, &mut found);
+    }
+    found
+}
+
+fn lifted_moves(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
+    let in_effect = |configuration: &Element| {
+        let constraints = configuration.child("constraints").into_iter();
+        let all = constraints.flat_map(Element::children);
+        let moves = all.filter_map(|it| Move::from_constraint(it, now_s));
+        Vec::from_iter(moves.filter(|it| !it.is_expired(now_s)))
+    };
+    let kept = in_effect(new);
+    let lifted = in_effect(old).into_iter().filter(|held| {
+        !kept
+            .iter()
+            .any(|it| it.id == held.id && it.node == held.node)
+            && nodes_and_resources(new).any(|it| name(it) == held.rsc)
+    });
+    lifted
+        .map(|it| {
+            format!(
+                "removes the {} {}",
+                if it.ban { "ban" } else { "move" },
+                it.id
+            )
+        })
+        .collect()
 }
 
 /// Returns the node and resource elements of a configuration.

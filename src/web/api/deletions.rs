@@ -4,11 +4,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::cib::edit::configuration_of;
 use crate::terms::CrmExit;
 use crate::xml::Element;
 use systole_admin::failure::Failure;
 use systole_admin::ops::deletions::refuse_omitted;
 use systole_admin::ops::object::is_resource;
+use systole_admin::ops::safeguards::removed_safeguards;
 
 /// Maximum number of objects named in a refusal.
 const MAX_NAMED_OBJECTS: usize = 20;
@@ -24,6 +26,8 @@ pub(super) enum DeletionPolicy {
     WarnOfRunning,
     /// Reject the change.
     Refuse,
+    /// Like `Refuse`, and also reject a change that lifts a hold, as a text does by omitting it.
+    RefuseWithHolds,
 }
 
 impl DeletionPolicy {
@@ -37,7 +41,8 @@ impl DeletionPolicy {
         deleted.retain(|object| !kept.contains(object));
         let mut notes = Vec::from_iter(deleted.iter().map(|it| format!("deletes {it}")));
         match self {
-            Self::Refuse if !deleted.is_empty() => {}
+            Self::Refuse | Self::RefuseWithHolds if !deleted.is_empty() => {}
+            Self::RefuseWithHolds => return refuse_lifted_holds(old, new).map(|()| notes),
             Self::Refuse | Self::Report => return Ok(notes),
             Self::WarnOfRunning => {
                 let refusal = refuse_omitted(old, new, |_| true).err();
@@ -63,6 +68,19 @@ impl DeletionPolicy {
              omit \"safe\"";
         Err(Failure::new(CrmExit::UNSAFE, text).with_hint(hint))
     }
+}
+
+fn refuse_lifted_holds(old: &Element, new: &Element) -> Result<(), Failure> {
+    let (old, new) = (configuration_of(old), configuration_of(new));
+    let lifted = removed_safeguards(&old, &new, crate::clock::wall_s());
+    if lifted.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "nothing was changed: \"safe\" is set, and the text {}",
+        lifted.join("; ")
+    );
+    Err(Failure::new(CrmExit::UNSAFE, text).with_hint("if that is intended, omit \"safe\""))
 }
 
 /// Returns the objects of a CIB's configuration in document order, each as `KIND NAME`.

@@ -261,6 +261,7 @@ pub(super) fn commit_or_plan(
     let flags = QueryFlags::parse(&request.query)?;
     let is_dry_run = options.dry_run || flags.dry_run;
     let deletions = match change {
+        ChangeRequest::Text { .. } if options.safe || flags.safe => DeletionPolicy::RefuseWithHolds,
         _ if options.safe || flags.safe => DeletionPolicy::Refuse,
         ChangeRequest::Text { .. } if !options.force && is_dry_run => DeletionPolicy::WarnOfRunning,
         ChangeRequest::Text { .. } if !options.force => DeletionPolicy::ProtectRunning,
