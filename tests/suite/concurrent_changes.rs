@@ -380,3 +380,43 @@ fn a_file_lifts_no_hold_unnoticed() {
             .contains("starts db")
     );
 }
+
+#[test]
+fn a_shadow_commit_keeps_the_changes_of_others() {
+    let mut node = node();
+    let dir = node.dir.path().join("shadows").display().to_string();
+    node.launcher.env.push(("CIB_shadow_dir", dir.clone()));
+    node.ok("crm cib new plan");
+    node.ok("crm -c plan resource param db set fake 2");
+    node.ok("crm configure primitive hot ocf:systole:Dummy");
+    node.ok("crm resource param db set passwd second");
+    node.ok("crm node standby n1");
+    node.ok("crm cib commit plan");
+    assert_configured(
+        &node,
+        &["primitive hot", "passwd=second fake=2", "standby=on"],
+        &[],
+    );
+
+    // An edit that was committed is not applied again.
+    node.ok("crm resource param db set fake 3");
+    node.ok("crm cib commit plan");
+    assert_configured(&node, &["fake=3"], &[]);
+    node.ok("crm -c plan resource param db set fake 4");
+    let (code, told) = node.refused("crm cib commit plan");
+    assert!(
+        code == 107 && told.contains("has set fake of db"),
+        "{code} {told}"
+    );
+    assert!(node.ok("crm cib commit plan --dry-run").contains("fake=4"));
+    assert_configured(&node, &["fake=3"], &[]);
+    node.ok("crm --force cib commit plan");
+    assert_configured(&node, &["primitive hot", "fake=4"], &[]);
+
+    node.ok("crm --force cib new plan empty");
+    assert_eq!(node.refused("crm cib commit plan").0, 107);
+    node.ok("crm --force cib commit plan");
+    assert_configured(&node, &["n1"], &["primitive"]);
+    node.ok("crm cib delete plan");
+    assert_eq!(std::fs::read_dir(dir).unwrap().count(), 0);
+}

@@ -153,11 +153,14 @@ pub enum CibCommand {
         /// Shadow CIB (default: the live cluster)
         name: Option<String>,
     },
-    /// Replace the cluster's configuration with that of a shadow CIB
+    /// Apply the edits of a shadow CIB to the cluster; changes that others have made since stay
     #[command(after_help = "Example:\n  crm cib commit test")]
     Commit {
         /// Shadow CIB (default: the active one)
         name: Option<String>,
+        /// Commit options
+        #[command(flatten)]
+        how: CommitArgs,
     },
     /// Reset a shadow CIB to the cluster's configuration
     #[command(after_help = "Example:\n  crm cib reset test")]

@@ -44,7 +44,7 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
         } => diff(shell, from, to, xml),
         CibCommand::New { name, words } => shadow::create_shadow(shell, &name, &words),
         CibCommand::Use { name } => shadow::switch_cib(shell, name.as_deref()),
-        CibCommand::Commit { name } => shadow::commit(shell, name.as_deref()),
+        CibCommand::Commit { name, how } => shadow::commit(shell, name.as_deref(), &how),
         CibCommand::Reset { name } => shadow::reset(shell, name.as_deref()),
         CibCommand::Delete { names } => shadow::delete(shell, &names),
         CibCommand::List => shadow::list(shell),

@@ -3,14 +3,22 @@
 
 use std::{ffi::OsStr, fs, path::Path};
 
+use super::commit::accept_conflicts;
 use crate::{
     access::{self, open_cluster, open_without_shadow},
-    cib::{Cib, SCHEMA},
+    args::CommitArgs,
+    change::rebase,
+    cib::{
+        Cib, SCHEMA,
+        edit::{ConfigEdit, configuration_of},
+    },
     decode,
     failure::Failure,
+    language::Document,
     ops::{
+        load::{InputFormat, LoadInput, LoadMode, load},
         shadow::{self, validate_name},
-        transition_archive, wait,
+        transition_archive,
     },
     rpc::Paths,
     scheduler_inputs,
@@ -46,7 +54,8 @@ pub(crate) fn create_shadow(
     if empty {
         shadow::create_empty(name, None, force)?;
     } else {
-        shadow::create(&mut *open_without_shadow(), name, force)?;
+        let copy = shadow::create(&mut *open_without_shadow(), name, force)?;
+        shadow::store_base(name, copy.root())?;
     }
     activate_shadow(shell, name)?;
     shell.print_line(&format!("{name}: shadow CIB created"))
@@ -119,28 +128,109 @@ fn named_or_active_shadow(shell: &Shell, name: Option<&str>) -> Result<String, F
         })
 }
 
-/// Replaces the cluster's configuration with that of a shadow CIB.
-pub(crate) fn commit(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
+/// Commits the edits of a shadow CIB to the cluster, like those of a session.
+pub(crate) fn commit(
+    shell: &mut Shell,
+    name: Option<&str>,
+    options: &CommitArgs,
+) -> Result<(), Failure> {
     let name = named_or_active_shadow(shell, name)?;
     if !access::shadow_file(OsStr::new(&name)).exists() {
         return Err(unknown_shadow_error(&name));
     }
     validate_name(&name)?;
+    let copy = shadow::read(OsStr::new(&name))?.into_root();
     let mut cluster = open_without_shadow();
     cluster.comment_on(shell.comment.as_deref().unwrap_or_default());
-    shadow::commit(&mut *cluster, &name, false)?;
-    shell.print_line(&format!("{name}: committed to the cluster"))?;
-    match shell.wait {
-        true => wait::until_idle(&mut *cluster, 3600),
-        false => Ok(()),
+    let (access, session) = (
+        std::mem::replace(&mut shell.access, cluster),
+        shell.session.take(),
+    );
+    let result = stage_shadow(shell, &name, &copy, options)
+        .and_then(|()| super::commit::commit(shell, options, false));
+    (shell.access, shell.session) = (access, session);
+    shell.reload_unless_changed();
+    if options.dry_run {
+        return result;
     }
+    result?;
+    // A change that is rolled back must still count as an edit for the next commit.
+    if options.confirm_within.is_none()
+        && let Err(failure) = shadow::store_base(&name, &copy)
+    {
+        shell.warn(&format!(
+            "{failure}; run `crm cib reset {name}` before you edit it further"
+        ));
+    }
+    match options.json {
+        true => Ok(()),
+        false => shell.print_line(&format!("{name}: committed to the cluster")),
+    }
+}
+
+/// Makes the edits of the shadow CIB `copy` the session's pending changes.
+fn stage_shadow(
+    shell: &mut Shell,
+    name: &str,
+    copy: &Element,
+    options: &CommitArgs,
+) -> Result<(), Failure> {
+    let current = shell.session()?.base.root().clone();
+    access::require_quorum(&mut *shell.access)?;
+    let result = shadow::configuration_for(name, copy, &current)?;
+    let Some(base) = shadow::read_base(name)? else {
+        return stage_replacement(shell, name, &result, options);
+    };
+    let base = shadow::configuration_for(name, base.root(), &current)?;
+    if base == result && result != configuration_of(&current) {
+        shell.warn(&format!(
+            "{name} has no edits since it was copied or last committed"
+        ));
+    }
+    let (merged, conflicts) = rebase(&ConfigEdit { base, result }, &current);
+    let hint = format!(
+        "to overwrite the other change, run crm with --force; crm cib reset {name} discards the edits"
+    );
+    accept_conflicts(shell, &conflicts, options, false).map_err(|it| it.with_hint(hint))?;
+    shell.session()?.document = Document::new(configuration_of(&merged));
+    Ok(())
+}
+
+/// Stages a shadow CIB that has no base. Its edits cannot be told from what others have changed, so it replaces the
+/// configuration as a file does, and needs consent unless the cluster has no resources.
+fn stage_replacement(
+    shell: &mut Shell,
+    name: &str,
+    configuration: &Element,
+    options: &CommitArgs,
+) -> Result<(), Failure> {
+    let resources = shell.session()?.base.section("resources");
+    if resources.is_some_and(Element::has_children) {
+        let conflict = format!(
+            "{name} is not known to be a copy of this cluster, so it replaces the whole configuration"
+        );
+        accept_conflicts(shell, &[conflict], options, false).map_err(|it| {
+            it.with_hint("review it with --dry-run; if that is intended, run crm with --force")
+        })?;
+    }
+    let text = LoadInput {
+        name,
+        source: &write::pretty(configuration),
+        language: InputFormat::Xml,
+    };
+    let live = shell.access.live();
+    for note in load(shell.session()?, &text, LoadMode::Replace, live)? {
+        shell.warn(&note);
+    }
+    Ok(())
 }
 
 /// Resets a shadow CIB to the live CIB.
 pub(crate) fn reset(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
     let name = named_or_active_shadow(shell, name)?;
     validate_name(&name)?;
-    shadow::reset_to_active(&mut *open_without_shadow(), &name)?;
+    let copy = shadow::reset_to_active(&mut *open_without_shadow(), &name)?;
+    shadow::store_base(&name, copy.root())?;
     shell.print_line(&format!("{name}: reset to the live CIB"))
 }
 
@@ -154,17 +244,11 @@ pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure>
             )
             .with_hint("switch to the live CIB first: cib use live"));
         }
-        let file = access::shadow_file(OsStr::new(name));
-        if !file.exists() {
+        if !access::shadow_file(OsStr::new(name)).exists() {
             return Err(unknown_shadow_error(name));
         }
-        fs::remove_file(&file).map_err(|error| {
-            let failure = Failure::from(error);
-            Failure::new(
-                failure.exit,
-                format!("failed to remove {}: {failure}", file.display()),
-            )
-        })?;
+        validate_name(name)?;
+        shadow::delete(name)?;
     }
     Ok(())
 }
@@ -279,7 +363,7 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
     if !root.has("validate-with") {
         root.set("validate-with", SCHEMA);
     }
-    access::store_atomically(&copy, &write::pretty(&root))?;
+    shadow::replace(name, &root)?;
     activate_shadow(shell, name)?;
     shell.print_line(&format!(
         "{name}: shadow CIB created from {}",

@@ -122,7 +122,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         "commit" => {
             let what = "The commit command overwrites the active cluster configuration.";
             require_force(&name, options.force, what, "the cluster")?;
-            shadow::commit(&mut *tool.access, &name, options.all)
+            shadow::overwrite_active(&mut *tool.access, &name, options.all)
         }
         "delete" => {
             let what = "The delete command removes the specified shadow file.";
