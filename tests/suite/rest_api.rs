@@ -604,3 +604,31 @@ fn event_stream_reports_each_event_kind_and_resumes() {
         "there is no other node to reconnect to"
     );
 }
+
+#[test]
+fn a_cleanup_or_refresh_is_previewed_without_an_outage() {
+    let node = node();
+    node.ok("crm_resource --fail -r one -N n1");
+    node.ok("crm cluster wait 60");
+    let web = Web::start(&node);
+    until("the recovery", || {
+        let one = get(&web, "/resources/one");
+        (one["active"] == true && one["failed"] == false).then_some(())
+    });
+    for path in ["one/cleanup", "one/refresh", "many/refresh"] {
+        let plan = post(
+            &web,
+            &format!("/resources/{path}"),
+            &json!({"dry_run": true}),
+        )
+        .json();
+        assert!(
+            plan["summary"] == json!([]) && plan["interrupted"] == json!([]),
+            "{path}: {plan}"
+        );
+        assert!(
+            plan["notes"].to_string().contains("is probed again on n1"),
+            "{path}: {plan}"
+        );
+    }
+}

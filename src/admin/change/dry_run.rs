@@ -1,5 +1,7 @@
 //! Evaluates a change on a private copy of the CIB.
 
+mod probes;
+
 use crate::{
     access::Access,
     analysis::validate::{self, ValidationFinding},
@@ -164,7 +166,9 @@ impl ChangeRequest {
                     ResourceOperation::Restart => super::rolling_restart::steps(&old, id)?,
                     operation => {
                         operation.apply(&mut copy, id, &mut notes)?;
-                        vec![copy.0.into_root()]
+                        vec![probes::with_expected_results(
+                            &old, operation, copy.0, &mut notes,
+                        )]
                     }
                 }
             }
