@@ -507,3 +507,18 @@ fn a_clone_restarts_on_one_node_only() {
         restart_within(&mut cluster, "vip", Some("n2"), None).expect_err("it runs on n1");
     assert_eq!(rejected.exit, CrmExit::NO_SUCH);
 }
+
+#[test]
+fn a_restart_on_another_node_is_another_plan() {
+    let digest_on = |name: &str| {
+        let mut cluster = cluster();
+        let pin = format!("location pin db inf: {name}");
+        load(&mut cluster, &pin, LoadMode::Update);
+        let run =
+            forecast::simulate_until_stable(cluster.0.root(), &clock::input_at(clock::wall_s()));
+        let mut cluster = InMemoryCib(Cib::new(run.unwrap().cib));
+        let restart = resource_change("db", ResourceOperation::Restart);
+        plan(&mut cluster, &restart).unwrap().mark.digest
+    };
+    assert_ne!(digest_on("n1"), digest_on("n2"));
+}

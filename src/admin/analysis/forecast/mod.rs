@@ -206,13 +206,14 @@ fn fenced_by_request(without: &SimulationRun, with: &SimulationRun) -> Vec<Strin
     online.filter(|it| is_off(it)).map(str::to_owned).collect()
 }
 
-/// Lists the resources that end up elsewhere with the change, and those that only it interrupts.
+/// Lists the resources that end up elsewhere with the change, and those that only it interrupts, with their nodes.
 fn own_effects(without: &SimulationRun, with: &SimulationRun) -> Vec<String> {
     let (stopped_anyway, stopped) = (without.stopped_resources(), with.stopped_resources());
     let all: BTreeSet<&String> = without.ends.keys().chain(with.ends.keys()).collect();
-    let effect = |rsc: &String| match with.ends.get(rsc) {
-        end if end != without.ends.get(rsc) => Some(format!("{rsc} {end:?}")),
-        _ => (stopped.contains(rsc) && !stopped_anyway.contains(rsc)).then(|| rsc.clone()),
+    let effect = |rsc: &String| {
+        let (from, to) = (without.ends.get(rsc), with.ends.get(rsc));
+        let is_affected = from != to || stopped.contains(rsc) && !stopped_anyway.contains(rsc);
+        is_affected.then(|| format!("{rsc} {from:?} {to:?}"))
     };
     all.into_iter().filter_map(effect).collect()
 }
