@@ -420,3 +420,17 @@ fn a_shadow_commit_keeps_the_changes_of_others() {
     node.ok("crm cib delete plan");
     assert_eq!(std::fs::read_dir(dir).unwrap().count(), 0);
 }
+
+#[test]
+fn a_rollback_names_the_option_that_it_needs() {
+    let node = node();
+    let log = node.ok("crm cib log -n 1");
+    node.ok("crm -w configure primitive new ocf:systole:Dummy");
+    let number = log.split_whitespace().next().unwrap();
+    let output = node.run(&["crm", "cib", "rollback", number, "--dry-run"]);
+    assert!(
+        String::from_utf8(output.stderr)
+            .unwrap()
+            .contains("this needs --yes")
+    );
+}

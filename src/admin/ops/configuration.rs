@@ -23,6 +23,8 @@ pub struct ConfigSession {
     pub document: Document,
     /// The resources that a text has deleted by omitting them, rather than by naming them.
     pub omitted: BTreeSet<String>,
+    /// The option that lets a script delete the omitted resources that run.
+    pub consent_option: &'static str,
     /// Whether the pending changes include a configuration that was exported or stored, not typed.
     pub has_import: bool,
 }
@@ -38,6 +40,7 @@ impl ConfigSession {
             document: Document::new(configuration),
             base,
             omitted: BTreeSet::new(),
+            consent_option: "--force",
             has_import: false,
         }
     }

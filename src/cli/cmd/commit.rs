@@ -155,14 +155,15 @@ fn protect_omitted(
     if force || shell.force || !shell.access.live() || is_reviewed {
         return Ok(());
     }
-    let omitted = &shell.session()?.omitted;
+    let session = shell.session()?;
+    let (omitted, option) = (&session.omitted, session.consent_option);
     match deletions::refuse_omitted(old, new, |id| omitted.contains(id)) {
-        Err(failure) if options.dry_run => shell.warn(&format!("{failure}; this needs --force")),
+        Err(failure) if options.dry_run => shell.warn(&format!("{failure}; this needs {option}")),
         Err(failure) => {
-            return Err(failure.with_hint(
+            return Err(failure.with_hint(format!(
                 "nothing was changed; if you loaded a file, check that it is complete. Then stop \
-                 these resources first, or use --force",
-            ));
+                 these resources first, or use {option}"
+            )));
         }
         Ok(()) => {}
     }

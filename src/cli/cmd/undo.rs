@@ -74,6 +74,7 @@ pub(super) fn roll_back(
         it.with_hint("crm undo NUMBER takes one change back; --yes takes back all of these")
     })?;
     if !options.yes {
+        session.consent_option = "--yes";
         session.omitted = deleted_resources(
             &configuration_of(session.base.root()),
             session.document.configuration(),
