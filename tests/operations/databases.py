@@ -11,7 +11,17 @@ from pathlib import Path
 
 from hosts import HERE, SHARED, Host, enter
 from namespaces import need, within
-from postgresql_hosts import ADDRESS, HOME, INSTALL, Client, Database, Patroni, boot, phase, sql
+from postgresql_hosts import (
+    ADDRESS,
+    HOME,
+    INSTALL,
+    Client,
+    Database,
+    Patroni,
+    boot,
+    phase,
+    sql,
+)
 
 databases = []
 

@@ -1,5 +1,6 @@
 """Hosts that run replicated PostgreSQL under Systole or Patroni, a writing client, and a watch for two primaries."""
 
+import itertools
 import json
 import socket
 import threading
@@ -179,7 +180,7 @@ class Client:
 
     def longest_wait(self, since):
         times = [since, *(it for it in self.times if it > since)]
-        return max(b - a for a, b in zip(times, times[1:]))
+        return max(b - a for a, b in itertools.pairwise(times))
 
     def lost_rows(self):
         acknowledged = set(self.acknowledged)
