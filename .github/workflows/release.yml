@@ -23,7 +23,7 @@ jobs:
   build:
     needs: test
     runs-on: ubuntu-latest
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     environment: release
     steps:
       - uses: actions/checkout@v4

@@ -123,7 +123,7 @@ pub fn wall_s() -> i64 {
 /// Formats a time in the system's time zone, as `strftime` does.
 pub(crate) fn format_local(at_s: i64, format: &str) -> String {
     let time = jiff::Timestamp::from_second(at_s).unwrap_or_default();
-    time.to_zoned(jiff::tz::TimeZone::system())
+    time.to_zoned_datetime(jiff::tz::TimeZone::system())
         .strftime(format)
         .to_string()
 }

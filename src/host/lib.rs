@@ -6,6 +6,7 @@ pub use systole_core::{cib, graph, language, policy, seeded, simulate, terms, xm
 pub mod clock;
 pub mod control_socket;
 pub mod counts;
+pub mod crypto;
 pub mod files;
 
 pub mod process;

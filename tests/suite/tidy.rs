@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 45] = [
+const ORDER: [&str; 46] = [
     "seeded",
     "terms",
     "xml",
@@ -16,6 +16,7 @@ const ORDER: [&str; 45] = [
     "clock",
     "control_socket",
     "counts",
+    "crypto",
     "files",
     "progress_wire",
     "wire",

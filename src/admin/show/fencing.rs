@@ -256,7 +256,7 @@ fn format_timestamp(ms: i64, offset_s: i32) -> String {
         0 => "%Y-%m-%d %H:%M:%S%.6fZ",
         _ => "%Y-%m-%d %H:%M:%S%.6f %:z",
     };
-    let at = at.to_zoned(offset.to_time_zone());
+    let at = at.to_zoned_datetime(offset.to_time_zone());
     at.strftime(format).to_string()
 }
 

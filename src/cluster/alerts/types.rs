@@ -6,7 +6,7 @@ use crate::cib::Cib;
 use crate::terms::NodeName;
 
 /// Event time: this node's wall clock and time zone.
-pub type Moment = jiff::Zoned;
+pub type Moment = jiff::ZonedDateTime;
 
 /// A cluster event that may trigger alerts.
 #[derive(Debug, Clone, PartialEq)]

@@ -271,6 +271,7 @@ impl Log {
     }
 
     /// Reads entries. The database is unreadable from a failed write until its retry has succeeded.
+    #[expect(clippy::result_large_err, reason = "openraft's own error type")]
     async fn entries_once_readable(
         &self,
         start: u64,

@@ -15,7 +15,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
-use redb::{Database, ReadableDatabase};
+use redb::backends::FileBackend;
+use redb::{Database, ReadableDatabase, ReadableTable};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -135,7 +136,7 @@ impl Store {
             .map_err(|e| disk_error("create", &path, &e))?;
         let db = Database::builder()
             .set_cache_size(records::CACHE_BYTES)
-            .create_file(file)
+            .create_with_backend(FileBackend::new(file))
             .map_err(|e| disk_error("create", &path, &e))?;
         write_identity(&db, &identity).map_err(|e| disk_error("write to", &path, &e))?;
         drop(db);

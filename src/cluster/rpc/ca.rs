@@ -269,7 +269,7 @@ fn set_validity(params: &mut CertificateParams, until_s: Option<i64>) {
     params.not_before = rcgen::date_time_ymd(2000, 1, 1);
     let day = until_s
         .and_then(|at| jiff::Timestamp::from_second(at + 86_399).ok())
-        .map(|at| at.to_zoned(jiff::tz::TimeZone::UTC).date())
+        .map(|at| at.to_zoned_datetime(jiff::tz::TimeZone::UTC).date())
         .filter(|day| day.year() < 2120);
     let date = |day: jiff::civil::Date| {
         let number = |it: i8| u8::try_from(it).unwrap_or(1);

@@ -296,7 +296,7 @@ impl EnrollingContainer {
         let own = CertificateParams::default()
             .self_signed(&pair)
             .map_err(crypto_error)?;
-        let config = ServerConfig::builder_with_provider(tls::crypto_provider())
+        let config = ServerConfig::builder_with_provider(systole_host::crypto::crypto_provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(crypto_error)?;
         let authorities = authkey.roots()?;
@@ -304,8 +304,10 @@ impl EnrollingContainer {
         let config = match authorities {
             Some(all) => {
                 let roots = tls::build_root_store(all)?;
-                let verifier =
-                    WebPkiClientVerifier::builder_with_provider(roots, tls::crypto_provider());
+                let verifier = WebPkiClientVerifier::builder_with_provider(
+                    roots,
+                    systole_host::crypto::crypto_provider(),
+                );
                 config.with_client_cert_verifier(verifier.build().map_err(crypto_error)?)
             }
             None => config.with_no_client_auth(),

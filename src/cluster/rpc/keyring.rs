@@ -278,7 +278,7 @@ impl TlsConfigs {
     ) -> Result<Self, Error> {
         let inner = WebPkiServerVerifier::builder_with_provider(
             credentials.root_store()?,
-            tls::crypto_provider(),
+            systole_host::crypto::crypto_provider(),
         )
         .build()
         .map_err(crypto_error)?;

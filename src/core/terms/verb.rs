@@ -146,8 +146,8 @@ mod tests {
         for text in ["migrate_to", "meta-data", "pre_notify_start", ""] {
             let verb = Verb::from(text);
             assert_eq!(verb.to_string(), text);
-            let bytes = postcard::to_stdvec(&verb).unwrap();
-            assert_eq!(bytes, postcard::to_stdvec(text).unwrap());
+            let bytes = postcard::to_vec(&verb).unwrap();
+            assert_eq!(bytes, postcard::to_vec(text).unwrap());
             assert_eq!(postcard::from_bytes::<Verb>(&bytes).unwrap(), verb);
         }
         assert_eq!(Verb::from("stop"), Verb::Stop);

@@ -30,7 +30,7 @@ impl Router {
             return;
         }
         let (now, view) = (Mono::now(), self.presence.snapshot());
-        let incarnation = Some(view.incarnation).filter(|_| view.held);
+        let incarnation = view.held.then_some(view.incarnation);
         if is_busy || !node::convert::has_joined(self.node.cib(), self.me, incarnation) {
             self.guard.upgrade.idle_since = None;
             return;

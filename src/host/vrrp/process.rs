@@ -73,7 +73,7 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
         .await?;
     // Dropping the receiver lets the agent's action return. During a move, network clients are
     // waiting for the new speaker, so drop the receiver before running the notify scripts.
-    let requests = Some(requests).filter(|_| !ended.is_moving);
+    let requests = (!ended.is_moving).then_some(requests);
     let VrrpParams {
         notify, priority, ..
     } = ended.param;

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::UnixTime;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
+use systole_host::crypto::crypto_provider;
 use uuid::Uuid;
 
 use super::Error;
@@ -429,11 +429,6 @@ pub fn explain_handshake_error(e: &std::io::Error) -> String {
 pub fn clock_hint(now_s: i64) -> String {
     let now = DateTime::from_epoch(now_s);
     format!("according to this machine's clock (check that {now} is correct)")
-}
-
-/// Returns the cryptography that all connections use.
-pub fn crypto_provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 /// Parses the private key in a PEM text.

@@ -113,7 +113,7 @@ fn build_tls_config(text: &str) -> Result<ClientConfig, String> {
     }
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates);
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = systole_host::crypto::crypto_provider();
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|e| e.to_string())?;

@@ -483,7 +483,7 @@ async fn over_tls(
     let mut roots = rustls::RootCertStore::empty();
     let ca = crate::rpc::parse_certificate(&authority.certificate_pem()).expect("a certificate");
     roots.add(ca).expect("a valid CA certificate");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = systole_host::crypto::crypto_provider();
     let mut client = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(versions)
         .map_err(|e| e.to_string())?

@@ -206,7 +206,7 @@ pub(super) fn build_server_config(
     }
     let key = PrivateKeyDer::from_pem_slice(certificate.key.0.as_bytes());
     let key = key.map_err(|e| format!("failed to parse the key of the web UI certificate: {e}"))?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = systole_host::crypto::crypto_provider();
     let config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .and_then(|it| it.with_no_client_auth().with_single_cert(chain, key));

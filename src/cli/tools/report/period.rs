@@ -83,12 +83,16 @@ fn try_parse_local_time(text: &str, now_s: i64) -> Option<i64> {
     let today_s = now_s + i64::from(clock::utc_offset_s(now_s));
     let today = Timestamp::from_second(today_s)
         .ok()?
-        .to_zoned(TimeZone::UTC);
+        .to_zoned_datetime(TimeZone::UTC);
     let at = date
         .unwrap_or_else(|| today.date())
         .to_datetime(time.unwrap_or(civil::Time::MIN));
     // Use the UTC offset at that time, which may differ from today's.
-    let utc_s = at.to_zoned(TimeZone::UTC).ok()?.timestamp().as_second();
+    let utc_s = at
+        .to_zoned_datetime(TimeZone::UTC)
+        .ok()?
+        .timestamp()
+        .as_second();
     Some(utc_s - i64::from(clock::utc_offset_s(utc_s)))
 }
 

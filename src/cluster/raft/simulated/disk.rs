@@ -4,6 +4,8 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use redb::BackendError;
+
 /// The files of a store, as indexes into [`Files`].
 const DATABASE: usize = 0;
 const TAIL: usize = 1;
@@ -150,24 +152,24 @@ impl FileExt for File {
 }
 
 impl redb::StorageBackend for File {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.state()?.cached[self.index].len() as u64)
     }
 
-    fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        self.read_exact_at(buffer, offset)
+    fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.read_exact_at(buffer, offset)?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.change(Change::Resize(len as usize))
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.change(Change::Resize(len as usize))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.change(Change::Sync)
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.change(Change::Sync)?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.write_all_at(data, offset)
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.write_all_at(data, offset)?)
     }
 }
 

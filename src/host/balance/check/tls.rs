@@ -9,7 +9,7 @@ use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
 use tokio_rustls::rustls::crypto::{
-    CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature,
+    CryptoProvider, verify_tls12_signature, verify_tls13_signature,
 };
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -50,7 +50,7 @@ static ANONYMOUS_CONFIG: LazyLock<Arc<ClientConfig>> =
     LazyLock::new(|| Arc::new(builder().with_no_client_auth()));
 
 fn builder() -> ConfigBuilder<ClientConfig, WantsClientCert> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = crate::crypto::crypto_provider();
     let verifier = Arc::new(AcceptAnyCertificate(Arc::clone(&provider)));
     ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

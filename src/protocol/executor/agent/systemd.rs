@@ -17,7 +17,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use tokio_stream::StreamExt as _;
-use zbus::zvariant::OwnedObjectPath;
+use zbus::OwnedObjectPath;
 
 use crate::clock::{Mono, timeout_excluding_stalls};
 use crate::executor::types::{Invocation, Outcome};

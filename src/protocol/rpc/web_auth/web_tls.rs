@@ -307,7 +307,7 @@ fn domain_of(host: &str) -> &str {
 
 fn date(at_s: i64) -> (i32, u8, u8) {
     let at = jiff::Timestamp::from_second(at_s).unwrap_or_default();
-    let date = at.to_zoned(jiff::tz::TimeZone::UTC).date();
+    let date = at.to_zoned_datetime(jiff::tz::TimeZone::UTC).date();
     let number = |it: i8| u8::try_from(it).unwrap_or(1);
     (date.year().into(), number(date.month()), number(date.day()))
 }
@@ -410,7 +410,7 @@ mod tests {
         let mut roots = rustls::RootCertStore::empty();
         let root = tls::parse_pem_certificate(pem.unwrap().as_bytes(), "the CA");
         roots.add(root.unwrap()).unwrap();
-        let provider = rustls::crypto::ring::default_provider().into();
+        let provider = systole_host::crypto::crypto_provider();
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider);
         let verifier = verifier.build().unwrap();
         let is_trusted = |host: &str| {

@@ -188,7 +188,7 @@ impl Service {
             u32_attribute(9, u32::from(self.prefix))
         } else {
             let subnet = Ipv4Network::new(Ipv4Addr::UNSPECIFIED, self.prefix);
-            let mask = subnet.map_or(Ipv4Addr::BROADCAST, Ipv4Network::mask);
+            let mask = subnet.map_or(Ipv4Addr::BROADCAST, |subnet| subnet.mask());
             DefaultNla::new(9, mask.octets().to_vec())
         });
         all.extend(

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use zbus::DBusError as _;
+use zbus::OwnedObjectPath;
 use zbus::proxy::CacheProperties;
-use zbus::zvariant::OwnedObjectPath;
 
 use super::AgentEnvironment;
 
@@ -239,7 +239,7 @@ impl UnitProxy<'_> {
 
     async fn service(&self) -> zbus::Result<ServiceProxy<'_>> {
         let service = ServiceProxy::builder(self.inner().connection())
-            .path(self.inner().path())?
+            .path(self.inner().path())
             .cache_properties(CacheProperties::No);
         service.build().await
     }
@@ -249,15 +249,15 @@ impl ManagerProxy<'static> {
     /// Opens a new connection to systemd.
     pub(super) async fn connect(agent_env: &AgentEnvironment) -> zbus::Result<Self> {
         let builder = match &agent_env.bus {
-            None => zbus::connection::Builder::system()?,
-            Some(address) => zbus::connection::Builder::address(address.as_str())?,
+            None => zbus::connection::Builder::system(),
+            Some(address) => zbus::connection::Builder::address(address.as_str()),
         };
         Self::new(&builder.build().await?).await
     }
 
     pub(super) async fn unit(&self, name: &str) -> zbus::Result<UnitProxy<'static>> {
         let unit = UnitProxy::builder(self.inner().connection())
-            .path(self.load_unit(name).await?)?
+            .path(self.load_unit(name).await?)
             .cache_properties(CacheProperties::No);
         unit.build().await
     }
@@ -272,7 +272,9 @@ pub(super) fn is_transient(error: &zbus::Error) -> bool {
             zbus::fdo::Error::ZBus(error) => return is_transient(error),
             error => error.name().to_string(),
         },
-        zbus::Error::Address(_) | zbus::Error::Variant(_) => return false,
+        zbus::Error::Address(_)
+        | zbus::Error::IncorrectType
+        | zbus::Error::SignatureMismatch(..) => return false,
         _ => return true,
     };
     let name = name.strip_prefix("org.freedesktop.DBus.Error.");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio_stream::StreamExt as _;
-use zbus::zvariant::OwnedObjectPath;
+use zbus::OwnedObjectPath;
 use zbus::{MatchRule, MessageStream};
 
 use super::bus::{self, ManagerProxy};
@@ -58,14 +58,14 @@ impl UnitChanges {
         let unit = subscribed.map_err(|_| closed())??.unit(name).await?;
         let rule = MatchRule::builder()
             .msg_type(zbus::message::Type::Signal)
-            .member("PropertiesChanged")?
-            .path(unit.inner().path().to_owned())?;
+            .member("PropertiesChanged")
+            .path(unit.inner().path().to_owned());
         let connection = unit.inner().connection();
-        let changes = MessageStream::for_match_rule(rule.build(), connection, None).await?;
+        let changes = MessageStream::for_match_rule(rule.build()?, connection, None).await?;
         let rule = MatchRule::builder()
             .msg_type(zbus::message::Type::Signal)
-            .member("JobNew")?;
-        let jobs = MessageStream::for_match_rule(rule.build(), connection, None).await?;
+            .member("JobNew");
+        let jobs = MessageStream::for_match_rule(rule.build()?, connection, None).await?;
         let mut signals = changes.merge(jobs);
         let mut is_requested = false;
         loop {

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
+use zbus::ObjectPath;
 use zbus::object_server::SignalEmitter;
-use zbus::zvariant::ObjectPath;
 
 use super::*;
 use crate::terms::NodeName;
@@ -298,11 +298,8 @@ impl Fixture {
             world.set(&format!("{unit}.service"), "inactive");
         }
         let server = zbus::connection::Builder::address(bus.address.as_str())
-            .and_then(|builder| builder.name("org.freedesktop.systemd1"))
-            .and_then(|builder| {
-                builder.serve_at("/org/freedesktop/systemd1", FakeManager(world.clone()))
-            })
-            .expect("well-formed names")
+            .name("org.freedesktop.systemd1")
+            .serve_at("/org/freedesktop/systemd1", FakeManager(world.clone()))
             .build()
             .await
             .expect("the bus is running");
