@@ -64,7 +64,7 @@ fn only_an_idle_node_becomes_a_witness() {
     cluster.say(1, "crm -w node standby n3");
     cluster.say(1, "crm cluster role n3 witness");
     cluster.say(1, "crm cluster wait 30");
-    assert!(matches!(active_on(&cluster)[..], [1 | 2]));
+    std::assert_matches!(active_on(&cluster)[..], [1 | 2]);
 
     cluster.say(1, "crm cluster role n3 voter");
     cluster.eventually("db is back on n3", |c| active_on(c) == [3]);

@@ -303,7 +303,7 @@ fn client_can_wait_for_all_nodes() {
         *wait = AckMode::Cluster;
     }
     let effects = node.step(Event::Request(3, request));
-    assert!(matches!(effects.as_slice(), [Effect::Send(NodeId(2), _)]));
+    std::assert_matches!(effects.as_slice(), [Effect::Send(NodeId(2), _)]);
     let done = [Effect::Respond(3, AttributeResponse::Done)];
     assert_eq!(node.step(Event::Sent(NodeId(2), true)), done);
 }

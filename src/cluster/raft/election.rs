@@ -344,10 +344,7 @@ mod tests {
             voter: false,
             ..INPUT
         };
-        assert!(matches!(
-            election.step(Mono(9000), learner),
-            ElectionAction::Wait(_)
-        ));
+        std::assert_matches!(election.step(Mono(9000), learner), ElectionAction::Wait(_));
         let sole_voter = ElectionInput {
             sole_voter: true,
             ..INPUT

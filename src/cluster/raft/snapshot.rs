@@ -160,9 +160,6 @@ mod tests {
         }
         let mut damaged = add_checksum("snapshot", json);
         damaged[20] ^= 1;
-        assert!(matches!(
-            restore(&damaged),
-            Err(SnapshotReadError::Damaged(_))
-        ));
+        std::assert_matches!(restore(&damaged), Err(SnapshotReadError::Damaged(_)));
     }
 }

@@ -601,6 +601,6 @@ mod tests {
         let Some(ToRemote::Answer(7, response)) = unknown_request_response(&unknown_json) else {
             panic!("expected an error response for the tool");
         };
-        assert!(matches!(*response, AdminResponse::Failed { .. }));
+        std::assert_matches!(*response, AdminResponse::Failed { .. });
     }
 }

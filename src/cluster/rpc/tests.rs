@@ -468,10 +468,10 @@ async fn client_receives_changes_and_reports_missing_daemon() {
     let (socket, limit) = (node.paths.socket.clone(), Duration::from_secs(5));
     let pending =
         tokio::task::spawn_blocking(move || call_blocking(&socket, &AdminRequest::Status, limit));
-    assert!(matches!(
+    std::assert_matches!(
         pending.await.expect("no panic"),
         Ok(AdminResponse::Status(_))
-    ));
+    );
     let nobody = node.paths.data.join("nobody.sock");
     let Err(error) = Client::connect(&nobody).await else {
         panic!("expected the connection to fail");

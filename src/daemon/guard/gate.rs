@@ -457,10 +457,7 @@ mod tests {
         progress.finish_job(Mono(0), JobResult::Failed);
         assert!(!progress.is_ready);
         assert_eq!(progress.next_job(Mono(1), true, Some(&target())), None);
-        assert!(matches!(
-            converge(&mut progress, true, &target())[0],
-            Job::Install(_)
-        ));
+        std::assert_matches!(converge(&mut progress, true, &target())[0], Job::Install(_));
         assert!(progress.is_ready);
         let incomplete = GateTarget {
             is_complete: false,

@@ -164,7 +164,7 @@ mod tests {
             whole
         );
         let end = handle_request(data.path(), read("pe-input-1", total)).await;
-        assert!(matches!(end, NodeInputsResponse::Piece { bytes, .. } if bytes.is_empty()));
+        std::assert_matches!(end, NodeInputsResponse::Piece { bytes, .. } if bytes.is_empty());
         for other in ["../node.toml", "pe-input-3", "/etc/passwd"] {
             let rejected = handle_request(data.path(), read(other, 0)).await;
             assert!(matches!(rejected, NodeInputsResponse::Failed(_)), "{other}");

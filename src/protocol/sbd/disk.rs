@@ -305,15 +305,9 @@ mod tests {
         let mut disk = Disk::open(&path, true).expect("the disk is initialized");
         let slot = disk.slot_of("h1").expect("a slot is free");
         create_disk(dir.path(), 2);
-        assert!(matches!(
-            disk.read_message(slot, "h1"),
-            Err(Error::Changed(_))
-        ));
+        std::assert_matches!(disk.read_message(slot, "h1"), Err(Error::Changed(_)));
         std::fs::write(&path, vec![0; 1 << 20]).expect("writable");
-        assert!(matches!(
-            disk.read_message(slot, "h1"),
-            Err(Error::NoHeader(_))
-        ));
+        std::assert_matches!(disk.read_message(slot, "h1"), Err(Error::NoHeader(_)));
         let refused = Disk::open(&path, false).expect_err("it is empty");
         assert!(refused.to_string().contains("create"), "{refused}");
         assert!(Disk::open(Path::new("/dev/null"), false).is_err());

@@ -268,9 +268,7 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
             before: 2
         }
     );
-    assert!(
-        matches!(outcome_of("pinned"), DrillOutcome::Lost { why } if why.contains("location l"))
-    );
+    std::assert_matches!(outcome_of("pinned"), DrillOutcome::Lost { why } if why.contains("location l"));
     assert_eq!(result.lost_resources().collect::<Vec<_>>(), ["pinned"]);
     assert_eq!(result.capacity, [("n2".into(), "memory".into(), 1, 4)]);
     let downtime: Vec<&str> = result

@@ -151,7 +151,7 @@ mod tests {
         for (new, shared) in [("ip=1", "ip=1"), ("ip=2 host=h port=80", "host=h port=80")] {
             let found = warnings(new);
             let expected = format!("new: {shared} is already used by old");
-            assert!(matches!(&found[..], [one] if one.starts_with(&expected)));
+            std::assert_matches!(&found[..], [one] if one.starts_with(&expected));
         }
     }
 }

@@ -121,7 +121,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
             .contains("presented an outdated certificate"),
         "{refused}"
     );
-    assert!(matches!(refused, TransportError::Unreachable { .. }));
+    std::assert_matches!(refused, TransportError::Unreachable { .. });
 
     // A connection that was open when the certificate was superseded is rejected too.
     let first_again = Peers::new(second.common.keys.clone());

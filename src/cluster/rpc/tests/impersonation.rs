@@ -15,10 +15,10 @@ async fn impersonated_user_has_their_own_permissions() {
     };
     // The user who runs the tests is root or the daemon's own user.
     let own = rustix::process::getuid().as_raw();
-    assert!(matches!(
+    std::assert_matches!(
         send(own, AdminRequest::Status).await,
         AdminResponse::Status(_)
-    ));
+    );
     let nobody = u32::MAX - 7;
     let AdminResponse::Failed { exit, message } = send(nobody, AdminRequest::Status).await else {
         panic!("expected an unknown user to be denied");

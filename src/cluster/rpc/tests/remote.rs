@@ -84,7 +84,7 @@ async fn member_connects_only_to_the_intended_remote_node() {
     drop(there);
     let last = here.words.recv().await;
     assert_eq!(last, Some(Ok(FromRemote::Replaced { by })));
-    assert!(matches!(here.words.recv().await, Some(Err(_)) | None));
+    std::assert_matches!(here.words.recv().await, Some(Err(_)) | None);
 
     let other = call_remote(member, &"r2".into(), "127.0.0.1", port).await;
     let why = other.expect_err("it is r1").to_string();

@@ -124,14 +124,8 @@ fn source_version_must_match() {
         ..Patch::default()
     };
     assert!(patch.check_source(v(0, 5, 1)).is_ok());
-    assert!(matches!(
-        patch.check_source(v(0, 5, 0)),
-        Err(Error::DiffFailed(_))
-    ));
-    assert!(matches!(
-        patch.check_source(v(0, 6, 0)),
-        Err(Error::OldData { .. })
-    ));
+    std::assert_matches!(patch.check_source(v(0, 5, 0)), Err(Error::DiffFailed(_)));
+    std::assert_matches!(patch.check_source(v(0, 6, 0)), Err(Error::OldData { .. }));
     assert!(patch.without_versions().check_source(v(9, 9, 9)).is_ok());
 }
 

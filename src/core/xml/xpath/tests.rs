@@ -138,10 +138,7 @@ fn any_text_can_be_a_literal() {
 fn expensive_expression_is_aborted() {
     let wide = (0..3000).fold(Element::new("r"), |e, _| e.with_child(Element::new("a")));
     let xpath = XPath::parse("//a[count(//a[count(//a) > 1]) > 1]").unwrap();
-    assert!(matches!(
-        xpath.select(&wide),
-        Err(XPathError::TooExpensive { .. })
-    ));
+    std::assert_matches!(xpath.select(&wide), Err(XPathError::TooExpensive { .. }));
 }
 
 proptest! {

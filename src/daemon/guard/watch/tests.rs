@@ -82,8 +82,8 @@ fn a_daemon_that_stopped_everything_is_left_alone() {
     state.handle_message(Mono(1_000), lease(2_000));
     state.handle_message(Mono(1_000), may_run("vip"));
     state.handle_message(Mono(2_100), GuardMessage::Gone("vip".into()));
-    assert!(matches!(state.decide(Mono(2_600)), GuardDecision::Wait(_)));
-    assert!(matches!(state.decide(Mono(62_500)), GuardDecision::Leave));
+    std::assert_matches!(state.decide(Mono(2_600)), GuardDecision::Wait(_));
+    std::assert_matches!(state.decide(Mono(62_500)), GuardDecision::Leave);
 }
 
 #[test]
@@ -99,12 +99,9 @@ fn guard_stays_while_resources_run_without_a_lease_and_exits_when_idle() {
     };
     state.handle_message(Mono(1_000), keep(2_000));
     state.handle_message(Mono(1_000), may_run("vip"));
-    assert!(matches!(state.decide(Mono(99_000)), GuardDecision::Wait(_)));
+    std::assert_matches!(state.decide(Mono(99_000)), GuardDecision::Wait(_));
     state.handle_message(Mono(99_000), GuardMessage::Gone("vip".into()));
-    assert!(matches!(
-        state.decide(Mono(100_000)),
-        GuardDecision::Wait(_)
-    ));
+    std::assert_matches!(state.decide(Mono(100_000)), GuardDecision::Wait(_));
     assert_eq!(state.decide(Mono(159_000)), GuardDecision::Leave);
 }
 

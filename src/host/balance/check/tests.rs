@@ -102,18 +102,16 @@ async fn http_check_validates_response() {
         }
     }
     let silent = server(false, &[]).await;
-    assert!(matches!(
+    std::assert_matches!(
         run_check(silent, "HTTP_GET { url { } }").await,
         CheckResult::Bad(_)
-    ));
+    );
     let garbage = server(false, &["what?\r\n\r\n"]).await;
-    assert!(matches!(
+    std::assert_matches!(
         run_check(garbage, "HTTP_GET { url { } }").await,
         CheckResult::Bad(_)
-    ));
-    assert!(
-        matches!(run_check(http_server, "SSL_GET { url { } }").await, CheckResult::Bad(text) if text.contains("TLS"))
     );
+    std::assert_matches!(run_check(http_server, "SSL_GET { url { } }").await, CheckResult::Bad(text) if text.contains("TLS"));
 }
 
 #[tokio::test]

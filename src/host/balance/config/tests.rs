@@ -217,9 +217,7 @@ fn parses_all_check_keywords() {
         panic!("expected a file check")
     };
     assert_eq!(number.factor, Some(-2));
-    assert!(
-        matches!(check("PING_CHECK { }").probe, CheckKind::Ping(target) if target.address.port() == 0)
-    );
+    std::assert_matches!(check("PING_CHECK { }").probe, CheckKind::Ping(target) if target.address.port() == 0);
 }
 
 #[test]

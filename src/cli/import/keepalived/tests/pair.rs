@@ -38,8 +38,8 @@ fn checks_belong_to_the_pair_process() {
 #[test]
 fn lines_of_other_hosts_are_a_problem_only_if_none_names_this_host() {
     let verdicts_on = |node| verdicts(&import_for(node, BOTH), "lines with @lb");
-    assert!(matches!(&verdicts_on("lb1")[..], [only] if only.ends_with("not needed")));
-    assert!(matches!(&verdicts_on("other")[..], [first, _] if first.ends_with("warning")));
+    std::assert_matches!(&verdicts_on("lb1")[..], [only] if only.ends_with("not needed"));
+    std::assert_matches!(&verdicts_on("other")[..], [first, _] if first.ends_with("warning"));
 }
 
 #[test]

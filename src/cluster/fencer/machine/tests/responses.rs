@@ -96,5 +96,5 @@ fn repeated_query_gets_one_response() {
     net.disconnected.insert("h1".into());
     net.finish_run_with(Ok(0), "h3");
     assert_eq!(net.log(), "h2: f list -");
-    assert!(matches!(net.lost[..], [(_, _, Message::Answer(..))]));
+    std::assert_matches!(net.lost[..], [(_, _, Message::Answer(..))]);
 }
