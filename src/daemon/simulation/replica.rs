@@ -98,11 +98,7 @@ impl PausedRuntime {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
-            .on_thread_park(move || {
-                if !simulated::wake_deferred() {
-                    on_idle.notify_waiters();
-                }
-            })
+            .on_thread_park(move || on_idle.notify_waiters())
             .build()
             .expect("a runtime without I/O needs no system resources");
         Self {
@@ -119,7 +115,12 @@ impl PausedRuntime {
             if !passed.is_zero() {
                 tokio::time::advance(passed).await;
             }
+            // A deferred wake-up of a finished task schedules nothing, so the runtime must never be
+            // left to park on one: it would hang, or advance its clock.
             self.idle.notified().await;
+            while simulated::wake_deferred() {
+                self.idle.notified().await;
+            }
         });
     }
 }
