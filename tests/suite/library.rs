@@ -14,20 +14,28 @@ fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 /// Type-checks a program against this build's library, and returns the compiler's errors.
 fn compile(source: &str) -> Result<(), String> {
     let test = std::env::current_exe().expect("the test's path");
-    let deps = test.parent().expect("a directory");
+    // Cargo builds each unit in build/PACKAGE/HASH/out.
+    let build = test.ancestors().nth(4).expect("Cargo's build directory");
+    let outputs = |package: &Path| {
+        entries(package)
+            .map(|unit| unit.join("out"))
+            .filter(|it| it.is_dir())
+    };
+    let dependencies = entries(build).flat_map(|package| outputs(&package));
     let is_library = |path: &PathBuf| {
         let name = path.file_name().expect("a name").to_string_lossy();
         name.starts_with("libsystole-") && name.ends_with(".rlib")
     };
     let modified = |path: &PathBuf| path.metadata().and_then(|it| it.modified()).ok();
-    let library = entries(deps).filter(is_library).max_by_key(modified);
+    let files = outputs(&build.join("systole")).flat_map(|it| entries(&it));
+    let library = files.filter(is_library).max_by_key(modified);
     let library = library.expect("the library is built");
     let dir = tempfile::tempdir().expect("a temporary directory");
     fs::write(dir.path().join("program.rs"), source).expect("writable");
     let output = Command::new("rustc")
         .args(["--edition=2024", "--crate-type=lib", "--emit=metadata"])
         .args(["--cap-lints=allow", "--error-format=short"])
-        .arg(format!("-Ldependency={}", deps.display()))
+        .args(dependencies.map(|it| format!("-Ldependency={}", it.display())))
         .arg(format!("--extern=systole={}", library.display()))
         .arg("--out-dir")
         .args([dir.path(), &dir.path().join("program.rs")])
