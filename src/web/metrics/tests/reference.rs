@@ -50,7 +50,7 @@ const CIB: &str = "<cib validate-with='pacemaker-4.0' admin_epoch='0' epoch='1' 
       </instance_attributes></transient_attributes><lrm id='1'><lrm_resources>
       <lrm_resource id='pg' class='ocf' provider='systole' type='postgresql'>
         <lrm_rsc_op id='pg_last_0' operation='start' call-id='2' rc-code='0' op-status='0'
-          interval='0'/></lrm_resource>
+          interval='0' transition-key='1:1:0:00000000-0000-0000-0000-000000000000'/></lrm_resource>
       <lrm_resource id='lb' class='ocf' provider='systole' type='VirtualServer'>
         <lrm_rsc_op id='lb_last_0' operation='start' call-id='1' rc-code='0' op-status='0'
           interval='0'/></lrm_resource></lrm_resources></lrm></node_state></status></cib>";
