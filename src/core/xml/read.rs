@@ -234,7 +234,8 @@ impl<'a> Parser<'a> {
                 Ok(event) => event,
                 Err(error) => {
                     let at = offset(reader.error_position());
-                    return Err(locate(self.text, at, Problem::Syntax(error.to_string())));
+                    let cause = std::error::Error::source(&error).unwrap_or(&error);
+                    return Err(locate(self.text, at, Problem::Syntax(cause.to_string())));
                 }
             };
             match self.handle_event(event, start) {
