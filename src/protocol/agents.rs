@@ -88,6 +88,11 @@ pub fn runs_child(kind: &str) -> bool {
     matches!(kind, "process" | "postgresql")
 }
 
+/// Whether a bundled agent also starts processes in its monitors and notifications.
+pub fn repairs_service(kind: &str) -> bool {
+    kind == "postgresql"
+}
+
 /// Alert agents built into this binary.
 pub const NATIVE_ALERT: [&str; 1] = ["alert_mail"];
 

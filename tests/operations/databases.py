@@ -164,6 +164,9 @@ def repairs(_):
     need("the end of the slot", lambda: sql(primary, "select count(*) from pg_replication_slots") == "1")
     primary.run(f"crm node online {standby.name}")
     need("the new copy", database.is_whole)
+    # The guard can kill only what is in the resource's cgroup.
+    for host in database.hosts:
+        assert "/db-server" in (group := host.output(f"cat /proc/$(head -n 1 /{HOME}/data/postmaster.pid)/cgroup")), group
 
     # A standby that cannot stream is a problem with a cause.
     standby.run("nft -f - <<<'table inet t { chain out { type filter hook output priority 0; tcp dport 5432 reject with tcp reset; }; }'")

@@ -546,7 +546,12 @@ impl ExecutorDriver {
         tokio::spawn(async move {
             // Short-lived actions leave no processes behind, so they skip the cost of joining a
             // control group.
-            let is_short_lived = matches!(call.task, Verb::Monitor | Verb::Notify | Verb::Stop);
+            let repairs = call.agent.provider.as_deref() == Some("systole")
+                && crate::agents::repairs_service(&call.agent.kind);
+            let is_short_lived = match call.task {
+                Verb::Monitor | Verb::Notify => !repairs,
+                _ => call.task == Verb::Stop,
+            };
             let (is_stop, run_group) = (
                 call.task == Verb::Stop,
                 group.clone().filter(|_| !is_short_lived),
