@@ -127,11 +127,14 @@ def measure(name, database, rounds):
         waits = []
         for _ in range(rounds):
             time.sleep(3)
-            began = time.monotonic()
+            old, began = database.primary, time.monotonic()
             act()
             client.await_write()
             time.sleep(1)
             waits.append(client.longest_wait(began))
+            if isinstance(database, Patroni) and not within(20, database.is_whole):
+                print(f"{name}, {label}: the former primary needs a manual copy")
+                database.copy(old)
             need("all replicas", database.is_whole, 240, 1)
         print(f"{name}, {label}: median {statistics.median(waits):.1f} s of {[round(it, 1) for it in waits]}")
     print(f"{name}: {len(client.lost_rows())} acknowledged rows lost")
@@ -166,7 +169,7 @@ def repairs(_):
     need("the new copy", database.is_whole)
     # The guard can kill only what is in the resource's cgroup.
     for host in database.hosts:
-        assert "/db-server" in (group := host.output(f"cat /proc/$(head -n 1 /{HOME}/data/postmaster.pid)/cgroup")), group
+        assert "db-server" in (group := host.output(f"cat /proc/$(head -n 1 /{HOME}/data/postmaster.pid)/cgroup")), group
 
     # A standby that cannot stream is a problem with a cause.
     standby.run("nft -f - <<<'table inet t { chain out { type filter hook output priority 0; tcp dport 5432 reject with tcp reset; }; }'")

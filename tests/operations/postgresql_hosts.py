@@ -128,6 +128,9 @@ class Patroni(Database):
     def switch_over(self, target):
         target.run(f"patronictl -c /etc/patroni/15-main.yml switchover --force --candidate {target.name}")
 
+    def copy(self, host):
+        host.run(f"patronictl -c /etc/patroni/15-main.yml reinit --force 15-main {host.name}")
+
 
 class Client:
     """Inserts rows all the time, and notes which were acknowledged and when two servers were primaries."""
