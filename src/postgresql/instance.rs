@@ -124,6 +124,16 @@ impl Instance {
         }
         server::stop(self.paths(), Duration::ZERO)?;
         let signal = self.paths().data().join("standby.signal");
+        // Only a promotion removes the file. A directory of term 0 has never been a standby.
+        if let Some(Marker {
+            term,
+            phase: Phase::Standby,
+        }) = self.marker
+            && term > 0
+            && !signal.exists()
+        {
+            self.mark(term, Phase::Forked)?;
+        }
         fs::write(&signal, "").context(format_args!("create {}", signal.display()))?;
         self.configure()?;
         self.runtime.launch = Some(self.server.launch()?);

@@ -74,7 +74,7 @@ pub(crate) fn elect(instance: &Instance, own: &Status) -> Result<Option<(Node, L
         return Err("holds another database".into());
     }
     let mut positions = ask_peers(instance, record)?;
-    let is_current = marker.term == record.term;
+    let is_current = marker.term == record.term && marker.phase != Phase::Forked;
     if is_current && marker.phase == Phase::Elected {
         return Ok(None);
     }

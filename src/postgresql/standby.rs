@@ -50,7 +50,11 @@ fn repair(instance: &mut Instance) -> Result<Report> {
     }
     let status = match bring_up(instance, &marker) {
         Ok(status) => status,
-        Err(cause) if is_damaged(&cause) || is_damaged(&instance.log()) => {
+        Err(cause)
+            if is_damaged(&cause)
+                || is_damaged(&instance.log())
+                || lacks_control_file(instance) =>
+        {
             return begin_rebuild(instance, Method::Copy);
         }
         Err(cause) => return Err(cause),
@@ -88,6 +92,11 @@ fn needs_copy(marker: &Marker, record: &Record) -> bool {
 
 fn is_damaged(log: &str) -> bool {
     server::fatal_message(log).is_some_and(|message| DAMAGE.iter().any(|it| message.contains(it)))
+}
+
+fn lacks_control_file(instance: &Instance) -> bool {
+    let path = instance.paths().data().join("global/pg_control");
+    path.try_exists().is_ok_and(|exists| !exists)
 }
 
 fn check_identity(instance: &Instance, system_id: &str, record: &Record) -> Result<()> {
@@ -170,6 +179,13 @@ fn follow(
     (primary, record): (&Node, &Record),
     mut status: Status,
 ) -> Result<Report> {
+    if instance
+        .marker
+        .as_ref()
+        .is_some_and(|it| it.phase == Phase::Forked)
+    {
+        return begin_rebuild(instance, Method::Copy);
+    }
     let upstream = Upstream::Primary(primary.clone());
     let is_current = instance
         .marker

@@ -20,6 +20,8 @@ pub(crate) enum Phase {
     Elected,
     /// Recorded as the primary of its term.
     Primary,
+    /// Promoted by someone other than the cluster, and so on a timeline of its own.
+    Forked,
     /// Unusable unless the rewind finishes.
     Rewinding,
     /// Rewound or copied, and in need of its term's log to become consistent.

@@ -171,6 +171,13 @@ def repairs(_):
     for host in database.hosts:
         assert "db-server" in (group := host.output(f"cat /proc/$(head -n 1 /{HOME}/data/postmaster.pid)/cgroup")), group
 
+    # A standby that is promoted by hand, or has lost its control file, is copied.
+    sql(standby, "select pg_promote(); set synchronous_commit = local; create table forked (n int)")
+    need("the end of the fork", lambda: database.is_whole() and sql(standby, "select to_regclass('forked')") == "")
+    primary.run(f"crm -w node standby {standby.name}")
+    standby.run(f"rm /{HOME}/data/global/pg_control; crm node online {standby.name}")
+    need("the new copy", database.is_whole)
+
     # A standby that cannot stream is a problem with a cause.
     standby.run("nft -f - <<<'table inet t { chain out { type filter hook output priority 0; tcp dport 5432 reject with tcp reset; }; }'")
     need("the problem", lambda: f"cannot reach the primary {primary.name}" in primary.output("crm service problems"))
