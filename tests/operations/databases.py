@@ -172,8 +172,10 @@ def repairs(_):
         assert "db-server" in (group := host.output(f"cat /proc/$(head -n 1 /{HOME}/data/postmaster.pid)/cgroup")), group
 
     # A standby that is promoted by hand, or has lost its control file, is copied.
+    client.check()
     sql(standby, "select pg_promote(); set synchronous_commit = local; create table forked (n int)")
     need("the end of the fork", lambda: database.is_whole() and sql(standby, "select to_regclass('forked')") == "")
+    client.overlaps.clear()  # This test has made the second primary.
     primary.run(f"crm -w node standby {standby.name}")
     standby.run(f"rm /{HOME}/data/global/pg_control; crm node online {standby.name}")
     need("the new copy", database.is_whole)
