@@ -21,6 +21,7 @@ use crate::xml::Element;
 use super::pair::{self, Election};
 use super::problems::is_target_stopped;
 pub use instances::Impairment;
+pub(crate) use replicas::{MAX_STALL_MS, stall_cause};
 pub use replicas::{RECORD_TAG, ReplicaReport, ReplicaRole, record_path, report_attribute};
 
 /// The state of a service, from the worst to the least urgent.
@@ -145,7 +146,11 @@ pub fn services(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Se
     let services = instances.into_iter().map(|(id, instances)| {
         let mut service = evaluate(facts, id, &instances, &waiting);
         if instances.iter().any(|it| needs_promotion(facts, *it)) {
-            service.replicas = replicas::reports(facts, id, &service.active_on);
+            // An unmanaged instance does not renew its report.
+            let all = instances.iter().map(|it| &facts.rscs[*it]);
+            let nodes = all.filter(|it| it.flags.managed).flat_map(|it| &it.active);
+            let managed_on = Vec::from_iter(nodes.map(|it| facts.nodes[*it].name.to_string()));
+            service.replicas = replicas::reports(facts, id, &managed_on);
         }
         if service.wanted {
             service.impaired_on = instances::impaired_instances(cib, facts, id, &instances);

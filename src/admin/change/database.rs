@@ -6,7 +6,7 @@ use super::service::{
     add_checked, address, check_name, database_resources, mistake, numbered, require_no_failure,
 };
 use crate::access::Access;
-use crate::analysis::service::{ReplicaRole, record_path, services};
+use crate::analysis::service::{MAX_STALL_MS, ReplicaRole, record_path, services};
 use crate::cib::Command;
 use crate::failure::Failure;
 use crate::language::value_text;
@@ -18,8 +18,6 @@ use crate::waiting::InterruptibleWait;
 use crate::xml::Element;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long an instance may give the same cause for not replicating.
-const MAX_STALL_MS: u64 = 30_000;
 
 /// A database to add.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -122,8 +120,12 @@ pub fn await_database(access: &mut dyn Access, name: &str) -> Result<String, Fai
             return Ok(state);
         }
         let now = crate::clock::Mono::now();
-        let is_working =
-            roles().any(|it| matches!(it, ReplicaRole::Rebuilding | ReplicaRole::Asynchronous));
+        let is_working = roles().any(|it| {
+            matches!(
+                it,
+                ReplicaRole::Rebuilding | ReplicaRole::Recovering | ReplicaRole::Asynchronous
+            )
+        });
         if state != last.0 || is_working || !crate::ops::plan::is_settled(&cib) {
             last = (state.clone(), now);
         } else if now.since(last.1) > MAX_STALL_MS {

@@ -8,11 +8,12 @@ use crate::{
     access::Access,
     analysis::problems::{describe_failure, is_failure},
     analysis::requested_state::await_confirmation,
+    analysis::service::{MAX_STALL_MS, stall_cause},
     cib::Cib,
     clock::Mono,
     failure::Failure,
     ops::facts::{facts_of, find_resource, nodes_of},
-    ops::plan::describe_remaining_actions,
+    ops::plan::{describe_remaining_actions, is_settled},
     ops::replicas::{is_promoted_on, lagging_nodes},
     ops::restart::{self, SavedTargetRoles, WAIT_TIMEOUT_MS},
     policy::RscIdx,
@@ -188,7 +189,7 @@ impl<'a> Baseline<'a> {
 
     fn await_health(&self, access: &mut dyn Access, node: &str) -> Result<(), Failure> {
         let deadline = Mono::now().plus(WAIT_TIMEOUT_MS);
-        let mut waiting = InterruptibleWait::begin();
+        let (mut waiting, mut last_progress) = (InterruptibleWait::begin(), Mono::now());
         loop {
             let cib = access.cib()?;
             let facts = facts_of(&cib);
@@ -198,6 +199,15 @@ impl<'a> Baseline<'a> {
             let Some(awaited) = self.shortfall(&cib, &facts, node) else {
                 return Ok(());
             };
+            let top = find_resource(&facts, self.clone).filter(|_| is_settled(&cib));
+            match top.and_then(|it| stall_cause(&facts, it, node)) {
+                Some(cause) if Mono::now().since(last_progress) > MAX_STALL_MS => {
+                    let message = format!("the replica is waiting ({cause})");
+                    return Err(Failure::new(CrmExit::ERROR, message));
+                }
+                Some(_) => {}
+                None => last_progress = Mono::now(),
+            }
             if Mono::now() >= deadline {
                 let message = format!("timed out waiting for {awaited}");
                 return Err(Failure::new(CrmExit::TIMEOUT, message));

@@ -2,7 +2,7 @@
 
 use super::survey::{Survey, active_on, down_services};
 use crate::analysis::problems::describe_failure;
-use crate::analysis::service::Impairment;
+use crate::analysis::service::{Impairment, stall_cause};
 use crate::ops::maintenance::Turn;
 use crate::ops::plan::describe_remaining_actions;
 use crate::ops::replicas::lagging_nodes;
@@ -42,7 +42,10 @@ impl Survey<'_> {
             let at = facts.node_by_name(node)?;
             let top = (facts.top.iter()).find(|it| lagging_nodes(facts, **it).contains(&at))?;
             let id = &facts.rscs[*top].xml_id;
-            Some(Delay::Busy(format!("the replica of {id} is catching up")))
+            Some(match stall_cause(facts, *top, node) {
+                Some(cause) => Delay::Stuck(format!("the replica of {id} is waiting ({cause})")),
+                None => Delay::Busy(format!("the replica of {id} is catching up")),
+            })
         };
         self.recovery_delay(turn).or_else(failed).or_else(lagging)
     }

@@ -239,6 +239,32 @@ fn the_turn_lasts_until_the_replica_has_caught_up() {
 }
 
 #[test]
+fn a_replica_that_makes_no_progress_stops_the_round_with_its_cause() {
+    let mut cluster = Cluster::new("");
+    cluster.join("n2");
+    cluster.begin_command();
+    cluster.set_score("n2", "-1000");
+    cluster.change(|it| it.enter(Phase::Returning));
+    for (role, is_stopped) in [
+        ("rebuilding", false),
+        ("recovering", false),
+        ("waiting", true),
+    ] {
+        let report = json!({"role": role, "detail": "no such library", "pending_restart": false});
+        edit(&mut cluster.cib, |root| {
+            let text = report.to_string();
+            crate::ops::object::put_transient(root, "2", "n2", "#replica-db", Some(&text));
+            Ok(())
+        })
+        .unwrap();
+        cluster.lead(3, 20_000);
+        let round = format!("{:?}", cluster.round());
+        assert_eq!(round.contains("no such library"), is_stopped, "{round}");
+        assert_eq!(cluster.round().turn.is_none(), is_stopped, "{round}");
+    }
+}
+
+#[test]
 fn a_node_that_cannot_be_spared_gets_no_turn() {
     let obstacle = |constraints: &str, prepare: fn(&mut Cluster)| {
         let mut cluster = Cluster::new(constraints);

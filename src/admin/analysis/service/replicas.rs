@@ -4,11 +4,15 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::policy::RscIdx;
 use crate::policy::facts::Facts;
 use crate::xml::xpath::literal;
 
 /// The element of the status section in which an agent records a database's primary and standbys.
 pub const RECORD_TAG: &str = "replication";
+
+/// How long an instance may be [`ReplicaRole::Waiting`] before a command that needs it gives up.
+pub(crate) const MAX_STALL_MS: u64 = 30_000;
 
 /// Returns the XPath of a resource's record.
 pub fn record_path(id: &str) -> String {
@@ -32,7 +36,9 @@ pub enum ReplicaRole {
     Asynchronous,
     /// It is being rewound or copied.
     Rebuilding,
-    /// It does not stream.
+    /// It replays its own log after a start.
+    Recovering,
+    /// It does not stream, and makes no progress.
     Waiting,
 }
 
@@ -44,6 +50,7 @@ impl ReplicaRole {
             Self::Synchronous => "synchronous",
             Self::Asynchronous => "asynchronous",
             Self::Rebuilding => "rebuilding",
+            Self::Recovering => "recovering",
             Self::Waiting => "waiting",
         }
     }
@@ -94,4 +101,15 @@ pub(super) fn reports(
         ))
     });
     parsed.collect()
+}
+
+/// Returns why the replica of a top-level resource on this node makes no progress, if its agent says so.
+pub(crate) fn stall_cause(facts: &Facts, top: RscIdx, node: &str) -> Option<String> {
+    let ids = facts
+        .leaves(top)
+        .into_iter()
+        .map(|it| &facts.rscs[it].xml_id);
+    let mut all = ids.flat_map(|id| reports(facts, id.as_str(), &[node.to_owned()]));
+    let (_, report) = all.find(|it| it.1.role == ReplicaRole::Waiting)?;
+    Some(report.detail)
 }
