@@ -40,7 +40,8 @@ pub(crate) fn run(action: &str, env: &Env) -> std::result::Result<OcfExit, OcfEr
         "validate-all" => return validate(env, params?),
         REBUILD_ACTION => rebuild::main(env, params?),
         "start" => {
-            validate(env, params.clone()?)?;
+            // The setting may be valid on other nodes, whose servers a configuration error would stop.
+            validate(env, params.clone()?).map_err(|it| not_installed(it.reason))?;
             start(id, params?)
         }
         "promote" => promote(id, params?, limit),
@@ -96,9 +97,11 @@ fn validate(env: &Env, params: Params) -> std::result::Result<OcfExit, OcfError>
         let check = (server.params.settings.iter()).fold(check, |spec, (name, value)| {
             spec.arg(format!("--{name}={value}"))
         });
-        let output =
-            server::run(check).map_err(|it| server::fatal_message(&it).unwrap_or(&it).to_owned());
-        output.map_err(|cause| OcfError::config(format!("parameter settings: {cause}")))?;
+        server::run(check).map_err(|cause| match server::fatal_message(&cause) {
+            Some(message) => OcfError::config(format!("parameter settings: {message}")),
+            None => here(cause),
+        })?;
+        server.check_libraries().map_err(here)?;
     }
     if Marker::load(&server.params.paths)
         .map_err(OcfError::error)?

@@ -170,6 +170,7 @@ fn prepare(instance: &mut Instance, limit: Duration) -> Result<Status> {
     instance.write_passfile()?;
     instance.launch_standby()?;
     let status = instance.await_status(limit, |it| it.has_read_log)?;
+    instance.server.resume_replay(&status)?;
     if status.has_read_log {
         Ok(status)
     } else {

@@ -93,6 +93,9 @@ pub(crate) struct Status {
     pub(crate) is_idle: bool,
     /// The end of the upstream's log, while a standby streams.
     pub(crate) upstream_position: Option<Lsn>,
+    /// Whether the WAL receiver has been silent for far longer than it would wait for its upstream.
+    pub(crate) is_receiver_hung: bool,
+    pub(crate) is_paused: bool,
     pub(crate) pending_restart: bool,
     pub(crate) senders: Vec<Sender>,
     pub(crate) slots: Vec<Slot>,
@@ -106,6 +109,9 @@ fn status_query() -> String {
          'replayed', pg_last_wal_replay_lsn() - '0/0', \
          'has_read_log', is_idle or pg_last_wal_receive_lsn() is not null, 'is_idle', is_idle, \
          'upstream_position', (select latest_end_lsn - '0/0' from pg_stat_wal_receiver where status = 'streaming'), \
+         'is_receiver_hung', exists (select from pg_stat_wal_receiver where status = 'streaming' and now() - last_msg_receipt_time \
+             > 2 * nullif(current_setting('wal_receiver_timeout')::interval, '0')), \
+         'is_paused', case when pg_is_in_recovery() then pg_is_wal_replay_paused() else false end, \
          'pending_restart', exists (select from pg_settings where pending_restart), \
          'senders', array(select json_build_object('name', application_name, 'flushed', flush_lsn - '0/0', \
              'is_synchronous', sync_priority > 0) from pg_stat_replication \
@@ -231,6 +237,43 @@ impl Server {
         ));
         let output = ocf::block_on(process::run(spec, std::future::pending()));
         output.is_ok_and(|it| matches!(it.how, ProcessExit::Exited(0 | 1)))
+    }
+
+    /// Ends a user's pause of the replay, during which a standby cannot change its upstream.
+    pub(crate) fn resume_replay(&self, status: &Status) -> Result<()> {
+        match status.is_paused {
+            true => self.sql(None, "select pg_wal_replay_resume()").map(drop),
+            false => Ok(()),
+        }
+    }
+
+    /// Fails if a setting preloads a library that is not installed. The server would not start, or admit no client.
+    pub(crate) fn check_libraries(&self) -> Result<()> {
+        let settings = &self.params.settings;
+        let named = |suffix| {
+            settings
+                .iter()
+                .filter(move |it| it.0.to_lowercase().ends_with(suffix))
+        };
+        if named("dynamic_library_path").next().is_some() {
+            return Ok(());
+        }
+        for (name, list) in
+            named("shared_preload_libraries").chain(named("session_preload_libraries"))
+        {
+            // Some distributions have this program only in the package for developers.
+            let Ok(home) = run(self.command("pg_config").arg("--pkglibdir")) else {
+                return Ok(());
+            };
+            let libraries = list.split(',').map(|it| it.trim().trim_matches('"'));
+            for library in libraries.filter(|it| !it.is_empty()) {
+                let path = Path::new(home.trim()).join(library.trim_start_matches("$libdir/"));
+                if !path.exists() && !path.with_added_extension("so").exists() {
+                    return Err(format!("{name}: the library '{library}' is not installed"));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns the fields of a data directory's control file.

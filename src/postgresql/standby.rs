@@ -18,6 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const RELAUNCH_DELAY_MS: u64 = 5_000;
 /// Lag is published in steps, so that it does not rewrite the CIB at every monitor.
 const LAG_STEP: u64 = 1 << 20;
+const REPLAYING: &str = "replays its log";
 /// Errors after which only a new copy helps.
 const DAMAGE: [&str; 8] = [
     "has already been removed",
@@ -31,7 +32,12 @@ const DAMAGE: [&str; 8] = [
 ];
 
 pub(crate) fn reconcile(instance: &mut Instance) -> Report {
-    repair(instance).unwrap_or_else(|cause| instance.waiting(cause))
+    repair(instance).unwrap_or_else(|cause| {
+        match cause == REPLAYING || cause.contains("FATAL:  the database system is") {
+            true => instance.report(ReplicaRole::Recovering, score::UNUSABLE, ""),
+            false => instance.waiting(cause),
+        }
+    })
 }
 
 fn repair(instance: &mut Instance) -> Result<Report> {
@@ -61,6 +67,10 @@ fn repair(instance: &mut Instance) -> Result<Report> {
     };
     if let Some(record) = &record {
         check_identity(instance, &status.system_id, record)?;
+    }
+    if status.is_receiver_hung {
+        server::stop(instance.paths(), Duration::ZERO)?;
+        return Err("is restarted, because its WAL receiver hung".into());
     }
     if marker.phase == Phase::Inconsistent {
         instance.mark(marker.term, Phase::Standby)?;
@@ -146,7 +156,7 @@ fn bring_up(instance: &mut Instance, marker: &Marker) -> Result<Status> {
     let status = instance.await_status(PATIENCE, |it| it.has_read_log)?;
     match status.has_read_log {
         true => Ok(status),
-        false => Err("replays its log".into()),
+        false => Err(REPLAYING.into()),
     }
 }
 
@@ -194,6 +204,7 @@ fn follow(
     let is_streaming =
         |it: &Status| it.upstream_position.is_some() && it.timeline == record.timeline;
     if !(is_current && instance.runtime.upstream == upstream && is_streaming(&status)) {
+        instance.server.resume_replay(&status)?;
         if let Err(cause) = check_primary(instance, (primary, record)) {
             instance.follow(Upstream::None)?;
             return Err(cause);
@@ -216,15 +227,24 @@ fn follow(
         return Err(format!("does not stream from {}: {cause}", primary.name));
     };
     let is_behind = end.saturating_sub(status.position) > crate::primary::MAX_JOIN_LAG;
+    let lag = end.saturating_sub(status.replayed.unwrap_or(0));
+    let detail = if status.is_paused {
+        "its replay is paused"
+    } else {
+        ""
+    };
     let mut report = match record.synchronous.contains(&instance.cluster.me.name) {
+        // Its promotion would first have to replay all that.
+        true if status.is_paused || lag > crate::primary::MAX_JOIN_LAG => {
+            instance.report(ReplicaRole::Synchronous, score::BEHIND, detail)
+        }
         true => instance.report(ReplicaRole::Synchronous, score::STANDBY, ""),
         false if is_behind => {
             instance.report(ReplicaRole::Asynchronous, score::UNUSABLE, "catches up")
         }
-        false => instance.report(ReplicaRole::Asynchronous, score::BEHIND, ""),
+        false => instance.report(ReplicaRole::Asynchronous, score::BEHIND, detail),
     };
-    let steps = end.saturating_sub(status.replayed.unwrap_or(0)) / LAG_STEP;
-    report.replica.lag_bytes = Some(steps * LAG_STEP);
+    report.replica.lag_bytes = Some(lag / LAG_STEP * LAG_STEP);
     Ok(report)
 }
 
@@ -246,7 +266,7 @@ fn find_divergence(
     match instance.await_status(PATIENCE, |it| it.is_idle)? {
         it if it.replayed > Some(fork) => Ok(Some(Method::Rewind(fork, it.position))),
         it if it.is_idle => Ok(None),
-        _ => Err("replays its log".into()),
+        _ => Err(REPLAYING.into()),
     }
 }
 
@@ -294,6 +314,7 @@ fn rebuilding(instance: &Instance) -> Report {
 /// Scores this instance while there is no primary.
 fn stand_for_election(instance: &mut Instance, status: &Status) -> Result<Report> {
     instance.follow(Upstream::None)?;
+    instance.server.resume_replay(status)?;
     let was_primary = instance
         .marker
         .as_ref()

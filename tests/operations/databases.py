@@ -204,6 +204,46 @@ def repairs(_):
     client.stop()
 
 
+def mishaps(_):
+    database = build().add()
+    client, primary, (paused, other) = Client(database), database.primary, database.standbys
+
+    # A standby whose replay is paused is the second choice, and follows the new primary.
+    sql(paused, "select pg_wal_replay_pause()")
+    need("the report", lambda: "replay is paused" in database.replicas())
+    cut_power(primary)
+    need("all replicas", database.is_whole)
+    assert database.primary is other
+    primary = other
+
+    for host in database.standbys:
+        host.run("pkill -STOP -f 'postgres: .*walreceive[r]'")
+    need("the end of the replication", lambda: not database.is_whole())
+    need("all replicas", database.is_whole)
+
+    primary.run("crm -w configure property maintenance-mode=true")
+    assert database.replicas() == ""
+    primary.run("crm -w configure property maintenance-mode=false")
+
+    status, text = primary.run("crm resource param db-server set settings shared_preload_libraries=pg_stat_statments 2>&1", check=False)
+    assert status and "pg_stat_statments" in text, text
+    primary.run("crm -w resource param db-server set settings shared_preload_libraries=pg_stat_statements")
+
+    # A server that does not start ends a restart or a round soon, with the cause.
+    for host in database.standbys:
+        host.run(f"echo \"ssl_cert_file = '/missing'\" >>/{HOME}/data/postgresql.conf; echo ssl = on >>/{HOME}/data/postgresql.conf")
+    status, text = primary.run("timeout 60 systole crm resource restart db 2>&1", check=False)
+    assert status == 1 and "/missing" in text, text
+    for host in database.standbys:
+        host.run(f"sed -i /missing/d /{HOME}/data/postgresql.conf")
+    need("all replicas", database.is_whole)
+    status, text = paused.run("timeout 70 systole maintain -- sh -c 'chmod -x /usr/lib/postgresql/15/bin/postgres' 2>&1", check=False)
+    assert status == 1 and "Permission denied" in text, text
+    assert database.primary is primary
+    client.check()
+    client.stop()
+
+
 def stale_standby(_):
     """A standby that lacks commits is not promoted, whatever the operator prefers. The one that has them comes back."""
     database = build().add()
@@ -316,7 +356,7 @@ def patroni_guide(_):
     client.stop()
 
 
-CASES = {it.__name__: it for it in (repairs, stale_standby, adoption, two_nodes_then_three, upgrade, patroni_guide, faults, times)}
+CASES = {it.__name__: it for it in (repairs, mishaps, stale_standby, adoption, two_nodes_then_three, upgrade, patroni_guide, faults, times)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())
