@@ -15,8 +15,7 @@ use crate::{
     ops::facts::{facts_of, find_resource, nodes_of},
     ops::plan::{describe_remaining_actions, is_settled},
     ops::replicas::{is_promoted_on, lagging_nodes},
-    ops::restart::{self, SavedTargetRoles, WAIT_TIMEOUT_MS},
-    policy::RscIdx,
+    ops::restart::{self, SavedTargetRoles, WAIT_TIMEOUT_MS, has_promoted},
     policy::facts::Facts,
     terms::CrmExit,
     waiting::InterruptibleWait,
@@ -157,16 +156,12 @@ fn failures(facts: &Facts, clone: &str) -> BTreeSet<(String, i64)> {
     .collect()
 }
 
-fn has_promoted(facts: &Facts, top: RscIdx) -> bool {
-    (nodes_of(facts, top).iter()).any(|it| is_promoted_on(facts, top, *it))
-}
-
 impl<'a> Baseline<'a> {
     fn of(facts: &Facts, clone: &'a str) -> Self {
         Self {
             clone,
             failures: failures(facts, clone),
-            was_promoted: find_resource(facts, clone).is_some_and(|it| has_promoted(facts, it)),
+            was_promoted: has_promoted(facts, clone),
         }
     }
 
@@ -181,7 +176,7 @@ impl<'a> Baseline<'a> {
     fn shortfall(&self, cib: &Cib, facts: &Facts, node: &str) -> Option<String> {
         let top = find_resource(facts, self.clone)?;
         let lags = (lagging_nodes(facts, top).iter()).any(|it| facts.nodes[*it].name == node);
-        let lacks_promotion = self.was_promoted && !has_promoted(facts, top);
+        let lacks_promotion = self.was_promoted && !has_promoted(facts, self.clone);
         describe_remaining_actions(cib)
             .or_else(|| lacks_promotion.then(|| "the promotion of an instance".into()))
             .or_else(|| lags.then(|| format!("the replica on {node} to catch up")))

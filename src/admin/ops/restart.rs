@@ -115,6 +115,10 @@ fn restart_on(
     let deferral = DeferredTermination::begin();
     let stopped =
         set_ban(access, true).and_then(|_| wait_until(access, &ids, "stop", deadline, has_left));
+    // Otherwise the role may wait for the restarted instance. If no other can take it, it has to.
+    if stopped.is_ok() && has_promoted(&facts, &ids[0]) {
+        drop(wait_until(access, &ids, "promote", deadline, has_promoted));
+    }
     let lifted = set_ban(access, false);
     drop(deferral);
     // If there are more nodes than instances, the stopped instance may have restarted on another
@@ -123,6 +127,13 @@ fn restart_on(
     stopped
         .and(lifted)
         .and_then(|_| wait_until(access, &ids, "start", deadline, is_complete))
+}
+
+/// Whether an instance of this clone is promoted.
+pub(crate) fn has_promoted(facts: &Facts, clone: &str) -> bool {
+    let leaves = facts.rsc_named(clone).map(|it| facts.leaves(it));
+    let mut instances = leaves.into_iter().flatten().map(|it| &facts.rscs[it]);
+    instances.any(|it| it.role == crate::terms::Role::Promoted && !it.active.is_empty())
 }
 
 /// Builds the ban that stops a clone's instance on a node.
