@@ -135,7 +135,7 @@ pub(crate) fn main_file(params: &Params, topology: &Topology<'_>) -> String {
     // In the order of `MANAGED`.
     let managed: [String; MANAGED.len()] = [
         text(&paths.data()),
-        text(&paths.run.join("postmaster.pid")),
+        text(&paths.external_pid_file()),
         "on".into(),
         text(&paths.hba()),
         "on".into(),

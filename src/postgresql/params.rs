@@ -125,6 +125,10 @@ impl Paths {
         self.run.join("postgresql.conf")
     }
 
+    pub(crate) fn external_pid_file(&self) -> PathBuf {
+        self.run.join("postmaster.pid")
+    }
+
     pub(crate) fn hba(&self) -> PathBuf {
         self.run.join("pg_hba.conf")
     }

@@ -17,6 +17,8 @@ use crate::{Result, promotion, space};
 pub(crate) const MAX_JOIN_LAG: u64 = 16 << 20;
 /// How long commits wait for a standby that is started but not connected.
 const STANDBY_GRACE_MS: u64 = 5_000;
+/// Until then, standbys may still be connecting to a new primary.
+const ROLE_CHECK_DELAY_MS: u64 = 2_000;
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Creates the role for replication and `pg_rewind`, and sets its password.
@@ -26,7 +28,7 @@ pub(crate) fn create_role(instance: &Instance) -> Result<()> {
         "set log_statement = none; set log_min_error_statement = panic; set log_min_duration_statement = -1;
          set password_encryption = 'scram-sha-256'; set standard_conforming_strings = on; begin;
          select 'create role {ROLE}' where to_regrole('{ROLE}') is null \\gexec
-         alter role {ROLE} login replication password '{password}';
+         alter role {ROLE} login replication connection limit -1 password '{password}' valid until 'infinity';
          grant pg_monitor, pg_checkpoint to {ROLE};
          grant connect on database postgres to {ROLE};
          grant execute on function pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text),
@@ -128,7 +130,11 @@ fn maintain(instance: &mut Instance, status: &Status) -> Result<()> {
     let slots = keep_slots(&instance.server, status, &wanted_slots(instance));
     choose_standbys(instance, status).and(slots)?;
     let passfile = std::fs::read_to_string(instance.paths().passfile()).unwrap_or_default();
-    if passfile != config::passfile(&instance.server.params) {
+    // Someone may have changed or dropped the role.
+    let is_lasting = |since| Mono::now().since(Mono(since)) > ROLE_CHECK_DELAY_MS;
+    let misses_standbys =
+        instance.runtime.alone_since_ms.is_some_and(is_lasting) && expects_standby(instance);
+    if misses_standbys || passfile != config::passfile(&instance.server.params) {
         create_role(instance)?;
     }
     space::make_room(instance.paths(), 0).map(drop)

@@ -229,7 +229,9 @@ impl Rebuild {
         ));
         run(spec.arg("-D").arg(paths.incoming()))?;
         let phase = Marker::load(paths)?.map(|it| it.phase);
-        if matches!(phase, Some(Phase::Primary | Phase::Elected)) && paths.data().exists() {
+        if matches!(phase, Some(Phase::Primary | Phase::Elected | Phase::Forked))
+            && paths.data().exists()
+        {
             let target = space::new_discard(paths)?.join("data");
             rename(&paths.data(), &target)?;
             self.log(&format!(

@@ -361,6 +361,20 @@ pub(crate) fn postmaster(paths: &Paths) -> Option<Pid> {
     Pid::from_raw(pid.parse().ok()?)
 }
 
+/// Returns the main process of a server whose data directory was deleted or moved. It goes on acknowledging commits.
+pub(crate) fn orphaned_postmaster(paths: &Paths) -> Option<Pid> {
+    let text = fs::read_to_string(paths.external_pid_file()).ok()?;
+    let pid = Pid::from_raw(text.trim().parse().ok()?)?;
+    let command = fs::read_to_string(format!("/proc/{}/cmdline", text.trim())).ok()?;
+    let option = format!("--config-file={}", paths.config().display());
+    (command.split('\0').any(|it| it == option) && postmaster(paths) != Some(pid)).then_some(pid)
+}
+
+fn is_stopping(paths: &Paths) -> bool {
+    let text = fs::read_to_string(paths.data().join("postmaster.pid")).unwrap_or_default();
+    text.lines().any(|it| it.trim() == "stopping")
+}
+
 fn processes(paths: &Paths) -> Vec<Pid> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let names = entries.filter_map(|it| it.file_name().into_string().ok());
@@ -377,11 +391,21 @@ pub(crate) fn reload(paths: &Paths) -> Result<()> {
 
 /// Stops the server cleanly if that takes less than `limit`, and otherwise by force, which loses no commit.
 pub(crate) fn stop(paths: &Paths, limit: Duration) -> Result<()> {
+    if let Some(pid) = orphaned_postmaster(paths) {
+        let _ = kill_process(pid, Signal::QUIT);
+        let has_ended = || orphaned_postmaster(paths).is_none().then_some(());
+        poll(Duration::from_secs(6), has_ended).ok_or("PostgreSQL does not end")?;
+    }
     for (signal, limit) in [(Signal::INT, limit), (Signal::QUIT, Duration::from_secs(2))] {
         if let Some(pid) = postmaster(paths) {
             // It may have exited meanwhile.
             let _ = kill_process(pid, signal);
-            poll(limit, || postmaster(paths).is_none().then_some(()));
+            let has_ended = || postmaster(paths).is_none().then_some(());
+            // A server that hangs does not even begin its shutdown.
+            let has_begun = || has_ended().or(is_stopping(paths).then_some(()));
+            if poll(limit.min(Duration::from_secs(2)), has_begun).is_some() {
+                poll(limit, has_ended);
+            }
         }
     }
     let kill_all = || {

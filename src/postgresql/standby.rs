@@ -44,6 +44,9 @@ fn repair(instance: &mut Instance) -> Result<Report> {
     if rebuild::is_running(instance.paths())? {
         return Ok(rebuilding(instance));
     }
+    if server::orphaned_postmaster(instance.paths()).is_some() {
+        server::stop(instance.paths(), Duration::ZERO)?;
+    }
     instance.write_passfile()?;
     space::make_room(instance.paths(), 0)?;
     let Some(marker) = instance.marker.clone() else {

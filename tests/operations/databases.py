@@ -175,6 +175,7 @@ def repairs(_):
     client.check()
     sql(standby, "select pg_promote(); set synchronous_commit = local; create table forked (n int)")
     need("the end of the fork", lambda: database.is_whole() and sql(standby, "select to_regclass('forked')") == "")
+    assert standby.succeeds(f"ls /{HOME}/discarded/*/data/PG_VERSION")
     client.overlaps.clear()  # This test has made the second primary.
     primary.run(f"crm -w node standby {standby.name}")
     standby.run(f"rm /{HOME}/data/global/pg_control; crm node online {standby.name}")
@@ -220,6 +221,25 @@ def mishaps(_):
         host.run("pkill -STOP -f 'postgres: .*walreceive[r]'")
     need("the end of the replication", lambda: not database.is_whole())
     need("all replicas", database.is_whole)
+
+    sql(primary, "alter role systole_replication nologin password 'other'; select pg_terminate_backend(pid) from pg_stat_replication")
+    need("all replicas", database.is_whole, 30)
+
+    # A server that has lost its directory must not go on confirming commits.
+    for host in paused, primary:
+        pid = host.output(f"head -n 1 /{HOME}/data/postmaster.pid; mv /{HOME}/data /{HOME}/gone; rm -r /{HOME}/gone").strip()
+        need("its end", lambda host=host, pid=pid: not host.succeeds(f"kill -0 {pid}"), 15)
+        need("all replicas", database.is_whole)
+    old = database.primary
+    old.run("crm resource restart db")
+    need("all replicas", database.is_whole)
+    assert database.primary is not old
+    began = time.monotonic()
+    database.primary.run("pkill -STOP -x postgres")
+    client.await_write()
+    print(f"frozen primary: {client.longest_wait(began):.0f} s")
+    need("all replicas", database.is_whole)
+    primary, (paused, _) = database.primary, database.standbys
 
     primary.run("crm -w configure property maintenance-mode=true")
     assert database.replicas() == ""
