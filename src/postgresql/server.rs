@@ -285,6 +285,17 @@ impl Server {
             .collect())
     }
 
+    /// Whether a standby runs with lower limits than its log needs. PostgreSQL then pauses its replay for good.
+    pub(crate) fn has_low_limits(&self) -> Result<bool> {
+        let control = self.control_data(&self.params.paths.data())?;
+        let tests = LIMITS.iter().filter_map(|(name, field)| {
+            let needed: u64 = control.get(*field)?.parse().ok()?;
+            Some(format!(" or current_setting('{name}')::int < {needed}"))
+        });
+        let query = format!("select false{}", String::from_iter(tests));
+        Ok(self.sql(None, &query)?.trim() == "t")
+    }
+
     /// Returns the options that a standby needs, because its log was written with higher limits than are configured.
     fn raised_limits(&self) -> Result<String> {
         let paths = &self.params.paths;

@@ -75,6 +75,10 @@ fn repair(instance: &mut Instance) -> Result<Report> {
         server::stop(instance.paths(), Duration::ZERO)?;
         return Err("is restarted, because its WAL receiver hung".into());
     }
+    if status.is_paused && instance.server.has_low_limits()? {
+        server::stop(instance.paths(), PATIENCE)?;
+        return Err("is restarted, because the primary has higher limits".into());
+    }
     if marker.phase == Phase::Inconsistent {
         instance.mark(marker.term, Phase::Standby)?;
     }
@@ -104,7 +108,11 @@ fn needs_copy(marker: &Marker, record: &Record) -> bool {
 }
 
 fn is_damaged(log: &str) -> bool {
-    server::fatal_message(log).is_some_and(|message| DAMAGE.iter().any(|it| message.contains(it)))
+    // The log may create a tablespace that has been dropped since.
+    let lacks_tablespace = |message: &str| message.starts_with("directory \"");
+    server::fatal_message(log).is_some_and(|message| {
+        lacks_tablespace(message) || DAMAGE.iter().any(|it| message.contains(it))
+    })
 }
 
 fn lacks_control_file(instance: &Instance) -> bool {

@@ -225,6 +225,19 @@ def mishaps(_):
     sql(primary, "alter role systole_replication nologin password 'other'; select pg_terminate_backend(pid) from pg_stat_replication")
     need("all replicas", database.is_whole, 30)
 
+    def have_replayed(table):
+        sql(database.primary, f"create table {table} (n int)")
+        return lambda: database.is_whole() and all(sql(it, f"select to_regclass('{table}')") for it in database.standbys)
+
+    primary.run("install -d -o postgres /srv/space")
+    sql(primary, "create tablespace space location '/srv/space'; drop tablespace space")
+    need("the new copies", have_replayed("after_tablespace"))
+    sql(primary, "alter system set max_connections = 120")
+    primary.run(f"cd /; runuser -u postgres -- /usr/lib/postgresql/15/bin/pg_ctl -D /{HOME}/data stop")
+    need("the failover or restart", database.is_whole)
+    database.switch_over(primary)
+    need("the higher limit", have_replayed("after_limit"))
+
     # A server that has lost its directory must not go on confirming commits.
     for host in paused, primary:
         pid = host.output(f"head -n 1 /{HOME}/data/postmaster.pid; mv /{HOME}/data /{HOME}/gone; rm -r /{HOME}/gone").strip()
