@@ -14,7 +14,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 /// Resource agents that are scripts: name and text.
-pub const OCF: [(&str, &str); 11] = [
+pub const OCF: [(&str, &str); 12] = [
     ("Dummy", include_str!("../../agents/ocf/systole/Dummy")),
     (
         "HealthCPU",
@@ -47,6 +47,10 @@ pub const OCF: [(&str, &str); 11] = [
         include_str!("../../agents/ocf/systole/portcheck"),
     ),
     ("process", include_str!("../../agents/ocf/systole/process")),
+    (
+        "provider",
+        include_str!("../../agents/ocf/systole/provider"),
+    ),
 ];
 
 /// Fence agents: name and text.

@@ -341,6 +341,47 @@ async fn own_portcheck() {
 }
 
 #[tokio::test]
+async fn own_provider() {
+    let (lab, agent) = (Lab::new(), "ocf:systole:provider");
+    // A provider that refuses its first request, and completes the next one later.
+    let api = tempfile::tempdir().expect("a directory");
+    let (dir, holder) = (api.path().display(), api.path().join("holder"));
+    let assign = format!(
+        "cd {dir}; mkdir asked && echo busy >&2 && exit 22; (sleep 0.5; echo \"$NODE\" >holder) >/dev/null &"
+    );
+    let query = format!("cat {dir}/holder | cat");
+    let params = [
+        ("ip", "192.0.2.7"),
+        ("assign", assign.as_str()),
+        ("holder", query.as_str()),
+        ("identity", "echo 'i 1; $x'"),
+    ];
+    let answer = |text: &str| std::fs::write(&holder, text).expect("a file");
+    answer("\n");
+    lab.expect(agent, "monitor", &params, 7).await;
+    lab.expect(agent, "start", &params, 0).await;
+    for (text, exit) in [
+        ("i 1; $x", 0),
+        (" i 1; $x\r\n", 0),
+        ("i 2\n", 7),
+        ("\n", 7),
+        ("", 190),
+    ] {
+        answer(text);
+        lab.expect(agent, "monitor", &params, exit).await;
+    }
+    std::fs::remove_file(&holder).expect("it exists");
+    lab.expect(agent, "monitor", &params, 190).await;
+    lab.expect(agent, "stop", &params, 0).await;
+    // The provider still names a node that has stopped the resource.
+    answer("i 1; $x");
+    lab.expect(agent, "monitor", &params, 7).await;
+    let refused = [params[0], ("assign", "echo no token >&2; false"), params[2]];
+    let outcome = lab.act(agent, "start", &refused).await;
+    assert!(outcome.reason.expect("an exit reason").contains("no token"));
+}
+
+#[tokio::test]
 async fn own_fence_agents() {
     use std::os::unix::fs::PermissionsExt;
     let lab = Lab::new();

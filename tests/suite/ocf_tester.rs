@@ -65,6 +65,14 @@ fn all_own_agents_pass_ocf_tester() {
             "notify" => vec!["state_files=absent".to_owned()],
             "portcheck" => vec!["ip=127.0.0.1".to_owned(), format!("port={port}")],
             "process" => vec!["command=/bin/sleep".to_owned(), "args=1000".to_owned()],
+            "provider" => [
+                "ip=192.0.2.7",
+                "assign=true",
+                "holder=hostname",
+                "identity=hostname",
+            ]
+            .map(String::from)
+            .into(),
             "Addresses" => vec!["addresses=10.9.0.7,10.9.0.8/24".to_owned()],
             "Director" => vec![
                 "servers=a 192.0.2.100 80 { protocol TCP; real_server 127.0.0.1 80 { } }"

@@ -52,6 +52,12 @@ const MISTAKES: &[(&str, Params<'_>)] = &[
     ("postgresql", &[]),
     ("postgresql", &[("password", "x"), ("port", "http")]),
     ("process", &[("pidfile", "/proc"), ("stop_timeout", "x")]),
+    ("provider", &[]),
+    (
+        "provider",
+        &[("ip", "x"), ("assign", "'"), ("holder", "true")],
+    ),
+    ("IPaddr2", &[("ip", "192.0.2.7"), ("bgp", "yes")]),
     ("vrrp", &[]),
     (
         "vrrp",
