@@ -110,7 +110,8 @@ struct WriterTask {
 
 /// The outcome of a write.
 pub(super) enum WriteResult {
-    Committed,
+    /// It has this log index.
+    Committed(u64),
     /// The CIB rejected it.
     Rejected,
     /// This node is isolated or shutting down.
@@ -183,10 +184,11 @@ impl WriterTask {
                     self.notifier.notify_not_executed(key.clone(), why);
                 }
             }
-            let written = matches!(written, WriteResult::Committed);
-            if written {
+            if let WriteResult::Committed(index) = written {
+                local.note_report(index);
                 self.await_reset_guarantees(&targets).await;
             }
+            let written = matches!(written, WriteResult::Committed(_));
             self.notify_executor(batch.confirmations(written)).await;
         }
     }
@@ -228,7 +230,7 @@ pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> WriteRe
                     );
                     return WriteResult::Rejected;
                 }
-                return WriteResult::Committed;
+                return WriteResult::Committed(response.index);
             }
             Err(crate::raft::Error::Stopped(_)) => return WriteResult::Abandoned,
             Err(e) => {

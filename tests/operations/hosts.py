@@ -101,8 +101,8 @@ class Host:
 class Cluster:
     """A new cluster, on whose hosts `preparation` has run."""
 
-    def __init__(self, preparation, roles=("voter",) * 3):
-        self.hosts = [Host(f"host{n + 1}") for n in range(len(roles))]
+    def __init__(self, preparation, roles=("voter",) * 3, kind=Host):
+        self.hosts = [kind(f"host{n + 1}") for n in range(len(roles))]
         self.workers = [host.name for host, role in zip(self.hosts, roles) if role not in ("witness", "remote")]
         for host, role in zip(self.hosts, roles):
             host.run(preparation)

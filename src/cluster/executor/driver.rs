@@ -525,6 +525,7 @@ impl ExecutorDriver {
         if self.machine.is_isolated {
             systemd::mark_urgent(&mut call);
         }
+        self.local.add_start_sequence(&mut call);
         self.units.begin(&call);
         self.failure_watch.begin(&call, group.as_ref());
         let is_first_run = self.machine.is_first_run(&call.rsc);

@@ -36,6 +36,8 @@ struct State {
     stop_times: BTreeMap<RscId, i64>,
     processes: ProcessTable,
     has_changed: bool,
+    /// The log index of this node's last report.
+    report_index: u64,
     /// IP addresses held under the short lease, and the file in which the guard process publishes
     /// that lease's expiry time.
     short_leases: Option<(BTreeSet<RscId>, PathBuf)>,
@@ -81,6 +83,22 @@ impl LocalResourceTracker {
     /// guard are killed.
     pub fn set_short_leases(&self, addresses: BTreeSet<RscId>, file: PathBuf) {
         self.state().short_leases = Some((addresses, file));
+    }
+
+    /// Records the log index of a committed report.
+    pub fn note_report(&self, index: u64) {
+        self.state().report_index = index;
+    }
+
+    /// Orders the starts of a routed address. The report of each one is committed before its agent runs.
+    pub(super) fn add_start_sequence(&self, call: &mut Invocation) {
+        let is_routed =
+            &*call.agent.kind == "IPaddr2" && call.params.iter().any(|it| it.0 == "bgp");
+        if is_routed && matches!(call.task, Verb::Start | Verb::MigrateFrom) {
+            let index = self.state().report_index.to_string();
+            call.params
+                .push((systole_host::vip::SEQUENCE_PARAMETER.into(), index));
+        }
     }
 
     /// Returns when a resource that has not been started again began to stop, as Unix time in milliseconds.

@@ -1,5 +1,6 @@
-//! Checks, without running a program, that this node has what resources need.
+//! Checks, without running an agent, that this node has what resources need.
 
+use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::net::IpAddr;
 use std::path::Path;
@@ -12,6 +13,7 @@ use systole_admin::analysis::doctor::inspection::{find_program, required_program
 use systole_admin::analysis::readiness::Candidate;
 use systole_cluster::readiness::{Fault, FaultKind, UnitReport, inspect_units};
 use systole_host::health_check::HealthCheck;
+use systole_host::vip::RoutingDaemon;
 
 use crate::executor::agent::find::{self, AgentLookupError};
 use crate::executor::agent::{AgentEnvironment, systemd};
@@ -50,6 +52,7 @@ pub(super) async fn check(
             faults.push(Fault::new(FaultKind::Misconfigured, &it.id, &cause));
         }
     }
+    faults.extend(check_sessions(agent_env, &others).await);
     for it in others {
         let found = check_software(agent_env, it).or_else(|| {
             let secret = secrets::resolve(&agent_env.secrets, &it.id, &mut it.params.clone());
@@ -62,6 +65,26 @@ pub(super) async fn check(
             ))
         });
         faults.extend(found.map(|(kind, cause)| Fault::new(kind, &it.id, &cause)));
+    }
+    faults
+}
+
+/// Returns a fault for each routed address whose routing daemon has no BGP session.
+async fn check_sessions(agent_env: &AgentEnvironment, resources: &[&Candidate]) -> Vec<Fault> {
+    let mut routed: BTreeMap<RoutingDaemon, Vec<&str>> = BTreeMap::new();
+    for it in resources.iter().filter(|it| it.is_address()) {
+        if let Some(daemon) = it.param("bgp").and_then(|it| it.parse().ok()) {
+            routed.entry(daemon).or_default().push(&it.id);
+        }
+    }
+    let (env, mut faults) = ([("PATH".into(), agent_env.path())].into(), Vec::new());
+    for (daemon, ids) in routed {
+        if let Err(cause) = daemon.sessions(&env).await {
+            faults.extend(
+                ids.iter()
+                    .map(|id| Fault::new(FaultKind::Prerequisite, id, &cause)),
+            );
+        }
     }
     faults
 }
@@ -156,6 +179,7 @@ fn check_address(
         return None;
     }
     let nic = resource.param("nic").and_then(|it| it.split(':').next());
+    let nic = resource.param("bgp").map_or(nic, |_| Some("lo"));
     let is_usable = |it: &&InterfaceAddress| match nic {
         Some(nic) => it.interface_name == nic,
         None => is_in_subnet(ip, it) == Some(true),

@@ -80,7 +80,7 @@ impl ConnectionWriter {
             let commands =
                 connect_commands(&state.cib, &self.node, &self.host, self.stamp, incarnation)?;
             match self.write(Command::transaction(commands)).await {
-                WriteResult::Committed => break,
+                WriteResult::Committed(_) => break,
                 // An earlier connection's record may have been committed since the read.
                 WriteResult::Rejected => rejected = previous,
                 WriteResult::Abandoned => {
@@ -127,7 +127,7 @@ impl ConnectionWriter {
                     }
                 }
                 for (ticket, written) in
-                    pending_confirmations(&batch, matches!(written, WriteResult::Committed))
+                    pending_confirmations(&batch, matches!(written, WriteResult::Committed(_)))
                 {
                     self.send_message(ToRemote::Pending(ticket, written)).await;
                 }

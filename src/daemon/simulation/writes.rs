@@ -29,7 +29,7 @@ const NOTIFY_ATTEMPTS: u32 = 10;
 async fn submit(raft: Raft, write: ClientWrite, kind: WriteKind) -> Result<(), String> {
     match kind {
         WriteKind::Report => match write_until_done(&raft, write).await {
-            WriteResult::Committed => Ok(()),
+            WriteResult::Committed(_) => Ok(()),
             WriteResult::Rejected => Err("the CIB rejected it".into()),
             WriteResult::Abandoned => Err("Raft has stopped".into()),
         },

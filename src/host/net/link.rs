@@ -303,7 +303,7 @@ fn parse_route(message: &RouteMessage) -> Option<RouteInfo> {
     })
 }
 
-fn errno(error: &rtnetlink::Error) -> i32 {
+pub(super) fn errno(error: &rtnetlink::Error) -> i32 {
     match error {
         rtnetlink::Error::NetlinkError(message) => message.raw_code().abs(),
         _ => 0,

@@ -17,6 +17,7 @@ mod ndp;
 pub(crate) mod nf_tables;
 pub mod nft;
 pub(crate) mod recovery;
+pub(crate) mod routed;
 mod types;
 
 pub(crate) use types::broadcast_of;

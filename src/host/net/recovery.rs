@@ -110,7 +110,7 @@ impl<'e> LinkRecovery<'e> {
     /// Fails if netlink or the state directory is unusable.
     pub(crate) async fn watch(
         &self,
-        is_usable: impl Fn(&NetworkSnapshot, &str) -> bool,
+        is_usable: impl AsyncFn(&NetworkSnapshot, &str) -> bool,
     ) -> Result<(), OcfError> {
         ocf::detach_session();
         let has_returned = self.await_link(is_usable).await;
@@ -128,7 +128,7 @@ impl<'e> LinkRecovery<'e> {
     /// Returns true when the link is usable, or false when a newer watcher has taken over.
     async fn await_link(
         &self,
-        is_usable: impl Fn(&NetworkSnapshot, &str) -> bool,
+        is_usable: impl AsyncFn(&NetworkSnapshot, &str) -> bool,
     ) -> io::Result<bool> {
         let (pid_file, pid) = (self.state_file("watcher"), std::process::id().to_string());
         fs::write(&pid_file, &pid)?;
@@ -139,8 +139,9 @@ impl<'e> LinkRecovery<'e> {
             if fs::read_to_string(&pid_file).is_ok_and(|it| !it.is_empty() && it != pid) {
                 return Ok(false);
             }
-            let snapshot = netlink.snapshot(None).await;
-            if snapshot.is_ok_and(|snapshot| is_usable(&snapshot, interface)) {
+            if let Ok(snapshot) = netlink.snapshot(None).await
+                && is_usable(&snapshot, interface).await
+            {
                 let _ = fs::remove_file(pid_file);
                 return Ok(true);
             }

@@ -28,6 +28,9 @@ const MAX_REMOVE_ATTEMPTS: u32 = 6;
 const DAD_WAIT_MS: u64 = 15_000;
 
 pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
+    if super::routed::is_routed(env) {
+        return super::routed::run(action, env);
+    }
     let invalid = match param::parse_params(env, false) {
         Ok(param) => return run_with(action, env, &param),
         Err(invalid) => invalid,
@@ -97,7 +100,10 @@ pub(super) async fn perform(
         ("stop", _) => stop(session, env, param)
             .await
             .inspect(|_| recovery(env).spawn_watcher()),
-        (WATCH_ACTION, _) => recovery(env).watch(has_carrier).await.map(|()| OcfExit::OK),
+        (WATCH_ACTION, _) => recovery(env)
+            .watch(async |now, name| has_carrier(now, name))
+            .await
+            .map(|()| OcfExit::OK),
         ("validate-all", _) => validate(session, param).await,
         ("migrate_to", _) => migrate_to(session, env, param).await,
         ("migrate_from", _) => migrate_from(session, env, param).await,

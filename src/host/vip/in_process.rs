@@ -34,7 +34,7 @@ impl InProcessAgent {
             "stop" => !agent::recovery(env).has_fault(),
             _ => false,
         };
-        if !is_supported || param.namespace.is_some() {
+        if !is_supported || param.namespace.is_some() || super::routed::is_routed(env) {
             return None;
         }
         let result = agent::perform(&self.session, HelperScope::Node, action, env, &param).await;

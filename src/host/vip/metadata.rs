@@ -38,6 +38,13 @@ const PARAMETERS: &[Parameter] = &[
         "Prefix length (24) or, for IPv4, a dotted mask. Defaults to the prefix length of the matching subnet on the interface.",
     ),
     parameter(
+        "bgp",
+        "string",
+        NONE,
+        "Routing daemon: bird or frr",
+        "Puts the address on lo as a /32 or /128, for this routing daemon to announce. Start and monitor fail unless it has a BGP session and announces the address.",
+    ),
+    parameter(
         "broadcast",
         "string",
         NONE,

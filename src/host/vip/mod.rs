@@ -25,11 +25,15 @@ pub mod list;
 mod list_agent;
 mod loss;
 mod metadata;
+mod routed;
+mod routing_daemon;
 mod session;
 mod state_files;
 
 use crate::ocf;
 pub use plan::NO_CARRIER_HINT;
+pub use routed::SEQUENCE_PARAMETER;
+pub use routing_daemon::RoutingDaemon;
 
 pub(crate) use in_process::InProcessAgent;
 pub(crate) use link_monitor::monitor as monitor_link_watcher;

@@ -45,7 +45,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
             }
             WATCH_ACTION => {
                 let param = param::parse_params(env)?;
-                let is_usable = |snapshot: &NetworkSnapshot, _: &str| {
+                let is_usable = async |snapshot: &NetworkSnapshot, _: &str| {
                     link::find_fault(&param, snapshot).is_none()
                 };
                 recovery(env).watch(is_usable).await
