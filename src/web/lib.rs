@@ -28,6 +28,7 @@ mod i18n;
 mod load_balancer_metrics;
 mod metrics;
 mod outages;
+mod pair_metrics;
 pub mod remote_access;
 mod serve;
 mod subscribers;
@@ -69,6 +70,10 @@ pub struct WebArgs {
     /// `clusters` under [web] in /etc/systole/systole.toml or DIR/systole.toml
     #[arg(long)]
     only_clusters: bool,
+    /// Serve only the metrics of a pair process that has no daemon, as in a container. Listens on
+    /// loopback by default, and admits every client that reaches it
+    #[arg(long, conflicts_with = "only_clusters")]
+    only_pair: bool,
 }
 
 /// Subcommands that print monitoring configuration.
@@ -108,6 +113,7 @@ fn run_server(web: &WebArgs) -> ExitCode {
         Ok(runtime) if web.only_clusters => {
             runtime.block_on(clusters::standalone::run(paths, web.listen))
         }
+        Ok(runtime) if web.only_pair => runtime.block_on(pair_metrics::run(web.listen)),
         Ok(runtime) => runtime.block_on(serve::run(paths, web.listen)),
         Err(e) => Err(e.to_string()),
     };

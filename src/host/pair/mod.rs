@@ -22,9 +22,11 @@ mod instances;
 mod dump;
 mod inputs;
 mod status;
+mod summary;
 
 mod process;
 
 pub use inputs::JSON_SIGNAL;
 pub use log::{LogSettings, log};
 pub use process::{Loaded, Setup, clean_up, run};
+pub use summary::Summary;

@@ -22,7 +22,7 @@ use super::log::log;
 use super::notifier::{Notifier, Subject};
 use super::overrides::Overrides;
 use super::servers::{self, Servers};
-use super::status::Publisher;
+use super::status::{self, Publisher};
 use crate::clock::Mono;
 use crate::keepalived::notify::NotifyEvent;
 use crate::ocf::{self, Env};
@@ -405,11 +405,16 @@ impl Host {
                 }
             }
         }
-        Ok(self
-            .publisher
-            .as_ref()
-            .map(|it| it.attributes.borrow().clone())
-            .unwrap_or_default())
+        Ok(match &self.publisher {
+            Some(it) => it.attributes.borrow().clone(),
+            None => status::describe(
+                &self.config,
+                &self.instances,
+                &self.checks,
+                self.refusal.as_ref(),
+                false,
+            ),
+        })
     }
 
     async fn follow_suspensions(&mut self, is_shutdown: bool) {

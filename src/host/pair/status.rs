@@ -93,42 +93,7 @@ impl Publisher {
             .keys()
             .map(|it| (it.clone(), None))
             .collect();
-        all.insert(
-            FILE_ATTRIBUTE.into(),
-            refusal.or(instances.routes.error.as_ref()).cloned(),
-        );
-        all.extend(
-            checks
-                .values
-                .iter()
-                .map(|(name, it)| (name.clone(), Some(it.to_string()))),
-        );
-        all.extend(
-            checks
-                .reasons
-                .iter()
-                .map(|(name, it)| (format!("{name}-reason"), it.clone())),
-        );
-        for it in instances
-            .running
-            .values()
-            .filter(|it| !it.status.state.is_empty())
-        {
-            let (id, mut status) = (&it.config.id, it.status.clone());
-            let peers = it.peers.describe(Mono::now(), &hello(config, it));
-            status
-                .text
-                .extend(peers.iter().map(|it| format!("; {}", it.0)));
-            if peers.is_empty() && status.state == "master" {
-                status.text += "; no peer has reported";
-            }
-            all.insert(
-                format!("{PEER_ATTRIBUTE}{id}"),
-                peers.into_iter().find(|it| it.1).map(|it| it.0),
-            );
-            all.insert(SpeakerState::attribute(id), Some(status.value()));
-            all.insert(format!("vrrp-{id}"), Some(status.state));
-        }
+        all.extend(describe(config, instances, checks, refusal, true));
         if *self.attributes.borrow() != all {
             self.attributes.send_replace(all);
         }
@@ -139,6 +104,54 @@ impl Publisher {
         drop(self.attributes);
         let _ = tokio::time::timeout(Duration::from_millis(500), self.updater).await;
     }
+}
+
+/// Returns the state as node attributes.
+pub(super) fn describe(
+    config: &Config,
+    instances: &Instances,
+    checks: &Checks,
+    refusal: Option<&String>,
+    has_peer_reports: bool,
+) -> Attributes {
+    let mut all = Attributes::new();
+    all.insert(
+        FILE_ATTRIBUTE.into(),
+        refusal.or(instances.routes.error.as_ref()).cloned(),
+    );
+    all.extend(
+        checks
+            .values
+            .iter()
+            .map(|(name, it)| (name.clone(), Some(it.to_string()))),
+    );
+    all.extend(
+        checks
+            .reasons
+            .iter()
+            .map(|(name, it)| (format!("{name}-reason"), it.clone())),
+    );
+    for it in instances
+        .running
+        .values()
+        .filter(|it| !it.status.state.is_empty())
+    {
+        let (id, mut status) = (&it.config.id, it.status.clone());
+        let peers = it.peers.describe(Mono::now(), &hello(config, it));
+        status
+            .text
+            .extend(peers.iter().map(|it| format!("; {}", it.0)));
+        if has_peer_reports && peers.is_empty() && status.state == "master" {
+            status.text += "; no peer has reported";
+        }
+        all.insert(
+            format!("{PEER_ATTRIBUTE}{id}"),
+            peers.into_iter().find(|it| it.1).map(|it| it.0),
+        );
+        all.insert(SpeakerState::attribute(id), Some(status.value()));
+        all.insert(format!("vrrp-{id}"), Some(status.state));
+    }
+    all
 }
 
 async fn update_resources(mut reloads: watch::Receiver<String>) {

@@ -40,6 +40,9 @@ pub struct KeepalivedArgs {
     /// Have the running process read its file again, and fail if it refuses
     #[arg(long)]
     reload: bool,
+    /// Print the state of the running process, and fail if it does not respond
+    #[arg(long)]
+    status: bool,
     /// Stay in the foreground
     #[arg(short = 'n', long)]
     dont_fork: bool,
@@ -176,6 +179,11 @@ impl KeepalivedArgs {
         }
         if let Some(output) = &self.config_test {
             return self.test(output.as_deref());
+        }
+        if self.status {
+            let summary = block_on(pair::Summary::read(&dir)).map_err(failed)?;
+            let summary = summary.map_err(|why| (1, why))?;
+            return write!(std::io::stdout(), "{summary}").map_err(|it| failed(it.into()));
         }
         if self.reload {
             return reload(&dir).map_err(failed);
