@@ -285,6 +285,10 @@ def stale_standby(_):
     client.await_write()
     primary.run(f"crm -F -w node standby {current.name}")
     client.await_write()
+    # Only the primary may serve, so its crashes must not ban it for long.
+    for _ in range(3):
+        primary.run("pkill -KILL -x postgres")
+        client.await_write(35)
     primary.crash()
     stale.run(f"crm -F configure location prefer db role=Promoted inf: {stale.name}; crm node online {stale.name}")
     need("the cause", lambda: f"waits for {primary.name}" in database.replicas())
