@@ -319,10 +319,6 @@ impl Machine {
     }
 
     fn join_election(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
-        // On first start, wait only one interval. An existing master advertises within that time,
-        // and if its advert is lost, the address probe still detects it.
-        let is_short = self.is_new && self.settings.ask;
-        let intervals = if is_short { 1 } else { self.settings.missed };
         let delay_us = if self.is_new {
             self.settings.startup_delay_us
         } else {
@@ -331,7 +327,7 @@ impl Machine {
         self.is_new = false;
         self.lower_adverts_us = None;
         self.master_interval_us = self.settings.interval_us;
-        self.become_backup(now_us + delay_us, None, intervals);
+        self.become_backup(now_us + delay_us, None, self.settings.missed);
         // If a master exists, its advert arrives by `defer_until_us`. Until then, the other members
         // of the sync group must not take over either.
         self.defer_until_us = now_us + delay_us + self.settings.interval_us + self.skew_us();

@@ -83,6 +83,11 @@ fn becomes_master_at(machine: &mut Machine) -> u64 {
 fn master_down_interval_matches_keepalived() {
     let down = |settings| becomes_master_at(&mut backup(settings)) / 10_000;
     assert_eq!(down(settings(100)), 360);
+    let probing = Settings {
+        ask: true,
+        ..settings(100)
+    };
+    assert_eq!(down(probing), 360, "a port may pass nothing after a boot");
     let slow = |version| Settings {
         version,
         interval_us: 4 * S,
@@ -282,7 +287,7 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
 
     // A lower-priority master that is still heard is not probed: it yields to our advert.
     let mut machine = backup(probing);
-    for half in 1..8 {
+    for half in 1..9 {
         let now_us = half * S / 2;
         let timeline = advance_to(&mut machine, now_us);
         assert!(!timeline.iter().any(|(_, effect)| *effect == Effect::Probe));
