@@ -63,6 +63,14 @@ const PARAMETERS: &[Parameter] = &[
          group.",
     ).reloadable(),
     parameter(
+        "check_unicast_src",
+        "boolean",
+        Some("false"),
+        "Accept adverts only from the unicast peers",
+        "Drop adverts whose sender is not among the peers. By default they count, and the sender \
+         is logged.",
+    ).reloadable(),
+    parameter(
         "ttl",
         "integer",
         Some("255"),

@@ -62,6 +62,8 @@ pub(super) struct VrrpParams {
     pub(super) source: Option<IpAddr>,
     pub(super) group: IpAddr,
     pub(super) peers: Vec<IpAddr>,
+    /// Whether adverts from others than `peers` are dropped.
+    pub(super) checks_sender: bool,
     pub(super) ttl: u8,
     pub(super) ttl_accepted: (u8, u8),
     pub(super) auth: Auth,
@@ -173,6 +175,7 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
             raw.number("max_ttl", 255, 1, 255)? as u8,
         ),
         peers,
+        checks_sender: raw.boolean("check_unicast_src", false)?,
         auth,
         ah_password,
         checksum: match raw.text("checksum") {
@@ -285,6 +288,7 @@ impl VrrpParams {
             auth: self.auth,
             ah_password: self.ah_password.clone(),
             peers: self.peers.clone(),
+            checks_sender: self.checks_sender,
             ttl: self.ttl_accepted,
             trusts_master: self.trusts_master,
         }

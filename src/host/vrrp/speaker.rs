@@ -567,7 +567,12 @@ impl<O: SpeakerOwner> Speaker<O> {
 
     async fn on_advert(&mut self, advert: AcceptedAdvert) {
         self.status_tracker.record_advert(boot_us());
-        self.last_master = Some(advert.from);
+        if self.last_master.replace(advert.from) != Some(advert.from) && advert.is_unlisted {
+            self.log(&format!(
+                "accepting adverts from {}, which is not a unicast peer; set check_unicast_src to drop them",
+                advert.from
+            ));
+        }
         self.counters.advert_rcvd += 1;
         self.counters.pri_zero_rcvd += u64::from(advert.priority == 0);
         if self.param.checksum.is_none() {

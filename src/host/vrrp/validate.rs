@@ -22,8 +22,10 @@ pub struct ExpectedAdvert {
     pub auth: Auth,
     /// Password for AH authentication.
     pub ah_password: Option<String>,
-    /// Permitted senders; empty with multicast.
+    /// The unicast peers; empty with multicast.
     pub peers: Vec<IpAddr>,
+    /// Whether only the unicast peers may send.
+    pub checks_sender: bool,
     /// Minimum and maximum TTL. Multicast adverts must come from the local network.
     pub ttl: (u8, u8),
     /// Whether to skip comparing the advert's address list if it comes from the same master as
@@ -42,6 +44,8 @@ pub struct AcceptedAdvert {
     pub interval_ms: u32,
     /// Checksum variant used.
     pub checksum: Checksum,
+    /// Whether there are unicast peers, and the sender is not among them.
+    pub is_unlisted: bool,
 }
 
 /// A rejected advert for this virtual router.
@@ -121,7 +125,9 @@ impl AdvertValidator {
         if !(min..=max).contains(&datagram.ttl) {
             return Err(RejectReason::Ttl(datagram.ttl, min, max));
         }
-        if !expected.peers.is_empty() && !expected.peers.contains(&from) {
+        // Address translation changes the sender, so by default the content decides.
+        let is_unlisted = !expected.peers.is_empty() && !expected.peers.contains(&from);
+        if is_unlisted && expected.checks_sender {
             return Err(RejectReason::Stranger);
         }
         let (advert, checksum) = datagram.advert()?;
@@ -158,8 +164,9 @@ impl AdvertValidator {
             }
         }
         // RFC 3768 §7.1 exempts the address owner (priority 255) from the address list comparison.
-        let is_trusted =
-            advert.priority == u8::MAX || expected.trusts_master && self.master == Some(from);
+        // An unlisted owner may belong to another unicast router with this id.
+        let is_trusted = advert.priority == u8::MAX && !is_unlisted
+            || expected.trusts_master && self.master == Some(from);
         if !is_trusted && !same_addresses(&advert.addresses, &expected.addresses) {
             return Err(RejectReason::Addresses {
                 theirs: format_addresses(&advert.addresses),
@@ -183,6 +190,7 @@ impl AdvertValidator {
             priority: advert.priority,
             interval_ms: advert.interval_ms,
             checksum,
+            is_unlisted,
         })
     }
 }
@@ -231,6 +239,7 @@ mod tests {
             auth: Auth::pass("1234"),
             ah_password: None,
             peers: Vec::new(),
+            checks_sender: false,
             ttl: (255, 255),
             trusts_master: false,
         }
@@ -316,9 +325,14 @@ mod tests {
             verdict(&right, &ours, 64),
             "TTL is 64, expected 255 to 255: the advert crossed a router"
         );
-        let strict = ExpectedAdvert {
+        let unicast = ExpectedAdvert {
             peers: vec!["192.0.2.8".parse().unwrap()],
             ..ours.clone()
+        };
+        assert_eq!(verdict(&right, &unicast, 255), "accepted 100");
+        let strict = ExpectedAdvert {
+            checks_sender: true,
+            ..unicast
         };
         assert_eq!(
             verdict(&right, &strict, 255),

@@ -137,19 +137,15 @@ pub(super) fn read_speaker_keyword(
             parse_number(line, (0, 255), builder).map(|n| n.to_string()),
             PEER_ADDRESSES_REASON,
         ),
-        "check_unicast_src" | "unicast_fault_no_peer" => {
-            // These two keywords need no parameter: a unicast speaker always ignores senders other
-            // than its peers, and always reports an empty peer list.
-            let why = "adverts from hosts other than the unicast peers are ignored";
-            builder.note_not_needed(
-                &line.at,
-                line.text(),
-                if host.is_mixed {
-                    why
-                } else {
-                    PEER_ADDRESSES_REASON
-                },
-            );
+        "check_unicast_src" => ("check_unicast_src", Some(switch()), PEER_ADDRESSES_REASON),
+        "unicast_fault_no_peer" => {
+            let why = "an instance without unicast peers uses multicast";
+            let why = if host.is_mixed {
+                why
+            } else {
+                PEER_ADDRESSES_REASON
+            };
+            builder.note_not_needed(&line.at, line.text(), why);
             return Ok(true);
         }
         "old_unicast_checksum" => {
@@ -385,6 +381,10 @@ fn read_unicast_peers(
             instance
                 .vrrp_params
                 .extend(words.next().map(|value| (parameter, value.clone())));
+            // A limit on the TTL implies it.
+            instance
+                .vrrp_params
+                .insert("check_unicast_src", "true".to_owned());
         }
         note_speaker_parameter(peer, host, "peers", PEER_ADDRESSES_REASON, builder);
     }

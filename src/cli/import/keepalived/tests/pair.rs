@@ -48,3 +48,28 @@ fn notify_scripts_are_searched_in_the_path() {
     let text = format!("{:?}", import_for("lb1", &conf).pair);
     assert!(text.contains("/usr/bin/env came now"), "{text}");
 }
+
+/// Returns a file with one instance that has these lines.
+fn instance(lines: &str) -> String {
+    format!("vrrp_instance A {{\ninterface eth0\nvirtual_router_id 7\n{lines}\n}}\n")
+}
+
+/// Returns a parameter of the speaker of `A`.
+fn parameter(conf: &str, name: &str) -> Option<String> {
+    import_for("lb1", conf).pair.instances["A"]
+        .params
+        .get(name)
+        .cloned()
+}
+
+#[test]
+fn senders_are_checked_only_on_request() {
+    for (lines, is_checked) in [
+        ("unicast_peer {\n10.0.0.2\n}", false),
+        ("check_unicast_src\nunicast_peer {\n10.0.0.2\n}", true),
+        ("unicast_peer {\n10.0.0.2 min_ttl 250\n}", true),
+    ] {
+        let value = parameter(&instance(lines), "check_unicast_src");
+        assert_eq!(value.is_some(), is_checked, "{lines}");
+    }
+}
