@@ -33,6 +33,9 @@ pub(super) fn read_instance(
     if instance.nic.is_none() {
         instance.nic.clone_from(&host.globals.nic);
     }
+    if host.is_mixed && instance.is_master() && !block(item)?.iter().any(|it| it.is("priority")) {
+        instance.priority.1 = OWNER_PRIORITY;
+    }
     if instance.priority.1 == OWNER_PRIORITY {
         for track in instance.tracks.extract_if(.., |track| track.weight != 0) {
             let why = "weights do not change priority 255";

@@ -73,3 +73,11 @@ fn senders_are_checked_only_on_request() {
         assert_eq!(value.is_some(), is_checked, "{lines}");
     }
 }
+
+#[test]
+fn master_without_a_priority_is_the_owner() {
+    let priority = |lines| parameter(&instance(lines), "priority").unwrap();
+    assert_eq!(priority("state MASTER"), "255");
+    assert_eq!(priority("state MASTER\npriority 100"), "100");
+    assert_eq!(priority("state BACKUP"), "100");
+}
