@@ -46,6 +46,7 @@ mod masking;
 mod metrics;
 mod outages;
 mod pair;
+mod pair_process;
 mod paths;
 mod readiness;
 mod recovery;
@@ -111,6 +112,7 @@ fn scenarios() -> Vec<Scenario> {
         vrrp_sync_groups::SCENARIOS,
         keepalived_tutorials::SCENARIOS,
         pair::SCENARIOS,
+        pair_process::SCENARIOS,
         balance_status::SCENARIOS,
         service::SCENARIOS,
         cluster::SCENARIOS,

@@ -65,8 +65,7 @@ pub struct PairArgs {
     /// The id that selects the file's @ID lines, as in keepalived -i. Default: the host name
     #[arg(short = 'i', long, value_name = "ID")]
     config_id: Option<String>,
-    /// Take over without probing for the addresses. Needed where the network answers ARP for every
-    /// address, as in most clouds
+    /// Take over as soon as the adverts stop, without asking whether the master still runs
     #[arg(long)]
     no_probe: bool,
     /// Proceed even if some lines of the file will not work as they do with keepalived

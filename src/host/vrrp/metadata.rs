@@ -261,8 +261,8 @@ const PARAMETERS: &[Parameter] = &[
         Some("true"),
         "Probe for the addresses before taking them",
         "If true, a backup probes for the addresses when the master's adverts stop, and does not \
-         take over while a host answers. An answer means that only the adverts are being lost, and \
-         taking over would create two masters.",
+         take over while that master answers a ping or a query of its speaker. Then only the \
+         adverts are being lost, and taking over would create two masters.",
     ).reloadable(),
     parameter(
         "skip_check_adv_addr",

@@ -87,8 +87,6 @@ pub(super) struct Speaker<O> {
     owner: O,
     /// The sender of the last advert, even an invalid one.
     last_master: Option<IpAddr>,
-    /// Claims of unknown hosts that have delayed a takeover.
-    unknown_claims: u32,
     /// Whether the speaker is starting as master, so that its addresses are no leftovers.
     is_resuming: bool,
     /// Since when the interface has had no address of its own.
@@ -120,6 +118,12 @@ struct InterfaceState {
     rejections: Vec<String>,
 }
 
+impl Drop for InterfaceState {
+    fn drop(&mut self) {
+        self.probes.drain(..).for_each(AddressProbe::close);
+    }
+}
+
 impl<O: SpeakerOwner> Speaker<O> {
     pub(super) fn new(env: Env, param: VrrpParams, owner: O) -> io::Result<Self> {
         let unknown = if param.is_v4 {
@@ -139,7 +143,6 @@ impl<O: SpeakerOwner> Speaker<O> {
             is_link_fault: false,
             owner,
             last_master: None,
-            unknown_claims: 0,
             is_resuming: false,
             source_lost_us: None,
             is_moving: false,
@@ -236,8 +239,12 @@ impl<O: SpeakerOwner> Speaker<O> {
     }
 
     async fn wait_for_claim(&self) -> garp::Mac {
-        if boot_us() < self.probe_replies_until_us && self.probes().next().is_some() {
-            let claims = self.probes().map(|probe| Box::pin(probe.recv_claim()));
+        if self.probes().next().is_some() {
+            let is_master = *self.machine.state() == State::Master;
+            let is_probing = !is_master && boot_us() < self.probe_replies_until_us;
+            let claims = self
+                .probes()
+                .map(|probe| Box::pin(probe.serve(is_master, is_probing)));
             if let Ok((mac, _)) = futures_util::future::select_ok(claims).await {
                 return mac;
             }
@@ -263,7 +270,7 @@ impl<O: SpeakerOwner> Speaker<O> {
     async fn handle(&mut self, wake_reason: WakeReason) {
         match wake_reason {
             WakeReason::Packets => self.receive_adverts().await,
-            WakeReason::Claimed(mac) => self.on_claim(mac).await,
+            WakeReason::Claimed(mac) => self.step(Event::Claimed(mac)).await,
             WakeReason::Links => {
                 self.check_interface().await;
                 // Restore addresses that another program has removed.
@@ -346,18 +353,6 @@ impl<O: SpeakerOwner> Speaker<O> {
             is_moving: self.is_moving,
             was_master: self.was_master,
         }
-    }
-
-    async fn on_claim(&mut self, mac: garp::Mac) {
-        // In a pair, a host that has never advertised only gets the time to do so.
-        if self.param.is_pair && self.last_master.is_none() {
-            self.probe_replies_until_us = 0;
-            self.unknown_claims += 1;
-            if self.unknown_claims > 1 {
-                return;
-            }
-        }
-        self.step(Event::Claimed(mac)).await;
     }
 
     async fn on_timer(&mut self) {
@@ -662,13 +657,7 @@ impl<O: SpeakerOwner> Speaker<O> {
 
     /// Publishes status changes to the cluster.
     fn publish_status(&mut self) {
-        let state = match self.machine.state() {
-            // Its first advert is not overdue yet.
-            State::Contested(_) if self.param.is_pair && self.last_master.is_none() => {
-                &State::Backup(None)
-            }
-            state => state,
-        };
+        let state = self.machine.state();
         if *state == State::Ended || self.is_resuming {
             return;
         }
@@ -700,11 +689,15 @@ impl<O: SpeakerOwner> Speaker<O> {
             Effect::Announce => self.begin_announcing(),
             Effect::Probe => {
                 self.probe_replies_until_us = boot_us() + PROBE_REPLY_WINDOW_US;
+                let only_peer = match self.param.peers[..] {
+                    [peer] if self.param.is_pair => Some(peer),
+                    _ => None,
+                };
                 let master = self
                     .interface
                     .as_ref()
                     .map(|it| it.link.index)
-                    .zip(self.last_master);
+                    .zip(self.last_master.or(only_peer));
                 self.probes().for_each(|it| it.send_probes(master));
             }
         }

@@ -245,7 +245,7 @@ impl KeepalivedArgs {
             .or(self.saved.take());
         self.saved.replace(saved.clone());
         let is_saved = saved.is_some();
-        // Nobody was asked whether the network answers ARP for every address.
+        // Without `systole pair`, only keepalived's rules decide the election.
         let mut options = saved.unwrap_or_else(|| SavedOptions {
             file: self
                 .use_file

@@ -105,7 +105,7 @@ impl<O: SpeakerOwner> Speaker<O> {
             .into_iter()
             .filter(|_| self.param.probe_first)
         {
-            match AddressProbe::open(link, ips) {
+            match AddressProbe::open(link, &self.param, ips) {
                 Ok(probe) => probes.push(probe),
                 Err(error) => self.log(&format!(
                     "addresses will be taken over without probing: {error}"

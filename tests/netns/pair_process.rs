@@ -1,0 +1,110 @@
+//! `systole keepalived` without a daemon or systemd, as controllers and containers run it.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use systole_lab::lab::{CLIENT, Lab, Output};
+
+use crate::cluster::lab_of;
+use crate::wait::until_within;
+
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
+    "pair_process::probe_needs_an_answer_of_the_master",
+    probe_needs_an_answer_of_the_master,
+)];
+
+const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
+/// Longer than the master-down interval of [`instance`].
+const ELECTION: Duration = Duration::from_secs(2);
+const START: &str = "systole keepalived -f /run/k.conf";
+
+/// Returns an instance with these further lines.
+fn instance(more: &str) -> String {
+    format!(
+        "vrrp_instance A {{\ninterface eth0\nvirtual_router_id 51\nversion 3\nadvert_int 0.3\n\
+         @host1 priority 150\nvirtual_ipaddress {{\n{VIP}/24\n}}\n{more}\n}}\n"
+    )
+}
+
+fn run(lab: &Lab, host: &str, line: &str) -> Output {
+    let env = [
+        (
+            "PATH",
+            format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", lab.bin().display()),
+        ),
+        ("SYSTOLE_DIR", "/run/node".to_owned()),
+    ];
+    lab.run(host, &["sh", "-c", line], &env, Duration::from_secs(30))
+        .unwrap()
+}
+
+fn shell(lab: &Lab, host: &str, line: &str) -> String {
+    let output = run(lab, host, line);
+    assert_eq!(output.code, 0, "{line} on {host}: {output:?}");
+    output.out
+}
+
+fn write(lab: &Lab, host: &str, conf: &str) {
+    shell(
+        lab,
+        host,
+        &format!("cat > /run/k.conf <<'END'\n{conf}\nEND"),
+    );
+}
+
+fn start(lab: &Lab, host: &str, conf: &str) {
+    write(lab, host, conf);
+    shell(lab, host, START);
+}
+
+/// Starts the process with the options that `systole pair` saves.
+fn start_probing(lab: &Lab, host: &str, conf: &str) {
+    shell(
+        lab,
+        host,
+        r#"mkdir -p /run/node; echo '{"file": "/run/k.conf"}' > /run/node/pair.json"#,
+    );
+    start(lab, host, conf);
+}
+
+fn await_holders(lab: &Lab, hosts: &[&str]) {
+    let what = format!("the address is on {hosts:?}");
+    until_within(&what, Duration::from_secs(15), || lab.holders(VIP) == hosts);
+}
+
+fn probe_needs_an_answer_of_the_master() {
+    if !crate::has_programs(&["ip", "nft"]) {
+        return;
+    }
+    let lab = lab_of(2, false);
+    let drop = |host, rule: &str| {
+        let chain = "add table ip t; add chain ip t c { type filter hook input priority 0; }";
+        shell(
+            &lab,
+            host,
+            &format!("nft '{chain}; add rule ip t c {rule} drop'"),
+        );
+    };
+    // The backup never hears an advert, and the master answers no ping.
+    drop("host1", "ip protocol icmp");
+    drop("host2", "ip protocol 112");
+    start_probing(&lab, "host1", &instance(""));
+    await_holders(&lab, &["host1"]);
+    start_probing(&lab, "host2", &instance(""));
+    std::thread::sleep(2 * ELECTION);
+    assert_eq!(lab.address_holds("host2", VIP), []);
+
+    // Like a cache, the client answers ARP for both addresses of the dead master, and nothing else.
+    shell(&lab, "host2", "nft delete table ip t");
+    std::thread::sleep(ELECTION);
+    drop(CLIENT, "ip protocol icmp");
+    shell(
+        &lab,
+        CLIENT,
+        &format!("ip address add {VIP}/32 dev lo; ip address add 10.77.0.1/32 dev lo"),
+    );
+    lab.crash("host1").unwrap();
+    until_within("the takeover", Duration::from_secs(15), || {
+        !lab.address_holds("host2", VIP).is_empty()
+    });
+}
