@@ -4,8 +4,8 @@ use std::io::{self, Read, Write};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use super::addresses;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
-use super::lease;
 use super::param::{self, VrrpParams};
 use super::{attribute, link, no_accept, process, vmac};
 use crate::clock::Mono;
@@ -154,13 +154,13 @@ async fn query_status(env: &Env) -> Result<SpeakerResponse, OcfError> {
 /// not added by the speaker and are left alone.
 async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
-    let deadline = Mono::now().plus(lease::MAX_EXPIRY_MS);
+    let deadline = Mono::now().plus(addresses::MAX_EXPIRY_MS);
     loop {
         let snapshot = netlink
             .snapshot(None)
             .await
             .map_err(|e| OcfError::error(e.to_string()))?;
-        match lease::find_present(param.all_addresses(), &snapshot) {
+        match addresses::find_present(param.all_addresses(), &snapshot) {
             None => return Ok(()),
             Some(local) if Mono::now() >= deadline => {
                 let name = &snapshot.link(local.link).name;
@@ -242,11 +242,11 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
     let ours = param::addresses_to_remove(env);
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
     // An address that outlasts this wait was added permanently by something else.
-    let deadline = Mono::now().plus(lease::MAX_EXPIRY_MS);
+    let deadline = Mono::now().plus(addresses::MAX_EXPIRY_MS);
     while Mono::now() < deadline {
         let snapshot = netlink.snapshot(None).await;
         let snapshot = snapshot.map_err(|e| OcfError::error(e.to_string()))?;
-        if lease::find_present(ours.iter(), &snapshot).is_none() {
+        if addresses::find_present(ours.iter(), &snapshot).is_none() {
             break;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -258,7 +258,7 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
 async fn remove_interface(env: &Env) {
     if let Ok(param) = param::parse_params(env)
         && param.vmac
-        && let Ok(manager) = lease::AddressManager::connect()
+        && let Ok(manager) = addresses::AddressManager::connect()
     {
         vmac::remove(&manager, &param).await;
     }

@@ -19,12 +19,12 @@ pub mod packet;
 pub mod status;
 pub mod validate;
 
+mod addresses;
 mod announce;
 mod attribute;
 mod control;
 mod daemon_contact;
 pub(crate) mod embedded;
-mod lease;
 mod link;
 mod no_accept;
 mod probe;

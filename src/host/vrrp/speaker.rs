@@ -7,10 +7,10 @@ use std::net::IpAddr;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::addresses::{self, AddressManager};
 use super::announce::AnnounceSchedule;
 use super::control::{self, Counters, PendingRequest, SpeakerRequest, SpeakerResponse};
 use super::daemon_contact::DaemonContact;
-use super::lease::{self, AddressManager};
 use super::link::{check_links, no_source_fault};
 use super::machine::{Effect, Event, Machine, State, SyncGroupState};
 use super::packet::{Advert, Checksum};
@@ -435,7 +435,7 @@ impl<O: SpeakerOwner> Speaker<O> {
         {
             let is_new = |new: &&VirtualAddress| self.param.all_addresses().all(|a| a.ip != new.ip);
             if let Some(local) =
-                lease::find_present(param.all_addresses().filter(is_new), &snapshot)
+                addresses::find_present(param.all_addresses().filter(is_new), &snapshot)
             {
                 let reason = format!(
                     "address {} is already on interface {}; remove it, because the VRRP speaker \

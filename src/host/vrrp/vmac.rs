@@ -8,7 +8,7 @@ use std::fs;
 use rtnetlink::packet_route::link::MacVlanMode;
 use rtnetlink::{Handle, LinkMacVlan};
 
-use super::lease::AddressManager;
+use super::addresses::AddressManager;
 use super::param::VrrpParams;
 use crate::net::{LinkInfo, NetworkSnapshot};
 

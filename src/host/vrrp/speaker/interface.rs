@@ -38,7 +38,7 @@ impl<O: SpeakerOwner> Speaker<O> {
         // After a flush, a restored virtual address would become the primary one.
         let is_flushed = || {
             *self.machine.state() == State::Master
-                && lease::find_present(self.param.all_addresses(), &snapshot).is_none()
+                && addresses::find_present(self.param.all_addresses(), &snapshot).is_none()
         };
         let is_tolerated = self
             .source_lost_us
@@ -78,8 +78,11 @@ impl<O: SpeakerOwner> Speaker<O> {
                 false => Box::pin(self.open_interface(true)).await,
             };
         };
-        let addresses =
-            lease::resolve_interfaces(self.param.all_addresses(), address_link.index, &snapshot)?;
+        let addresses = addresses::resolve_interfaces(
+            self.param.all_addresses(),
+            address_link.index,
+            &snapshot,
+        )?;
         let socket = AdvertSocket::open(&self.param, link, address_link, from)
             .map_err(|e| format!("failed to open interface {name} for adverts: {e}"))?;
         if self.param.is_pair && !self.is_resuming && *self.machine.state() != State::Master {
