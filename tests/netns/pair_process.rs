@@ -8,10 +8,16 @@ use systole_lab::lab::{CLIENT, Lab, Output};
 use crate::cluster::lab_of;
 use crate::wait::until_within;
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "pair_process::probe_needs_an_answer_of_the_master",
-    probe_needs_an_answer_of_the_master,
-)];
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "pair_process::probe_needs_an_answer_of_the_master",
+        probe_needs_an_answer_of_the_master,
+    ),
+    (
+        "pair_process::addresses_are_permanent_and_guarded",
+        addresses_are_permanent_and_guarded,
+    ),
+];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 /// Longer than the master-down interval of [`instance`].
@@ -107,4 +113,41 @@ fn probe_needs_an_answer_of_the_master() {
     until_within("the takeover", Duration::from_secs(15), || {
         !lab.address_holds("host2", VIP).is_empty()
     });
+}
+
+fn addresses_are_permanent_and_guarded() {
+    const PROCESS: &str = "$(cat /run/keepalived.pid)";
+    const GUARD: &str = "$(pgrep -f '[a]gent vrrp guard')";
+    if !crate::has_programs(&["ip", "pgrep"]) {
+        return;
+    }
+    let lab = lab_of(1, false);
+    let sh = |line: &str| shell(&lab, "host1", line);
+    start(&lab, "host1", &instance(""));
+    await_holders(&lab, &["host1"]);
+    assert!(!sh("ip -4 address").contains("dynamic"));
+    assert_eq!(sh("timeout 3 ip -4 monitor address; true"), "");
+
+    // A guard that is killed is replaced, and its successor ends the addresses of a hung process.
+    sh(&format!("kill -9 {GUARD}; sleep 1; kill -STOP {PROCESS}"));
+    await_holders(&lab, &[]);
+    sh(&format!("kill -CONT {PROCESS}"));
+    await_holders(&lab, &["host1"]);
+    sh("pkill -9 -f '[k]eepalived'; true");
+    await_holders(&lab, &[]);
+
+    // If both are killed, the unit's last command or the next start removes the addresses.
+    for next in [
+        format!("{START} --clean-up"),
+        format!("sed -i s/0.100/0.101/ /run/k.conf; {START}"),
+    ] {
+        sh(START);
+        await_holders(&lab, &["host1"]);
+        sh(&format!(
+            "sleep 1; kill -9 {PROCESS} {GUARD}; flock /run/keepalived.systole true"
+        ));
+        assert_eq!(lab.holders(VIP), ["host1"]);
+        sh(&next);
+        await_holders(&lab, &[]);
+    }
 }

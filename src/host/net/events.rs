@@ -54,8 +54,8 @@ impl LinkEvents {
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let protocol = SockProtocol::NetlinkRoute;
         let fd = socket(AddressFamily::Netlink, SockType::Raw, flags, protocol)?;
-        // Filter out `RTM_NEWADDR`: each lease renewal causes one, which would wake every speaker
-        // of the node. BPF loads values in network byte order, hence `to_be`.
+        // Filter out `RTM_NEWADDR`: no subscriber needs it, and each renewal of a lifetime causes
+        // one. BPF loads values in network byte order, hence `to_be`.
         SockRef::from(&fd).attach_filter(&[
             SockFilter::new(LOAD_U16, 0, 0, MESSAGE_TYPE_OFFSET),
             SockFilter::new(JUMP_IF_EQUAL, 1, 0, libc::RTM_NEWROUTE.to_be().into()),

@@ -106,7 +106,7 @@ pub fn run(
     result.map(drop)
 }
 
-/// Does what a process that was killed would have done at its end. Its addresses expire by themselves.
+/// Does what a process that was killed would have done at its end.
 ///
 /// # Errors
 /// Fails if there can be no runtime.
@@ -121,6 +121,9 @@ pub fn clean_up(setup: &Setup, config: &Config) -> io::Result<()> {
         .enable_all()
         .build()?
         .block_on(async {
+            if let Err(error) = crate::vrrp::revoke_all(&run_dir(&setup.pid_files[0])).await {
+                log(&error.to_string());
+            }
             let mut notifier = Notifier::default();
             for (name, it) in &config.instances {
                 super::routes::remove(&it.routes).await;
@@ -186,6 +189,10 @@ async fn serve(
     let handover: Option<Handover> = std::env::var(HANDOVER_VARIABLE)
         .ok()
         .and_then(|it| serde_json::from_str(&it).ok());
+    if handover.is_none() {
+        // A killed process may have left addresses of instances that wait for a check, or are gone.
+        crate::vrrp::revoke_all(&dir).await?;
+    }
     run_hook(first.config.startup.as_ref().filter(|_| handover.is_none())).await;
     let mut host = Host::new(setup, dir, handover.unwrap_or_default())?;
     host.configure(first).await;

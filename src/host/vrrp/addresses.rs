@@ -1,11 +1,8 @@
-//! Leased addresses of a speaker. Each has a lifetime of a few seconds and is renewed well before it
-//! expires. If the speaker hangs or is killed, the kernel removes the addresses.
+//! Adds and removes the addresses of a speaker. They are permanent; `guard` bounds them.
 
 use rtnetlink::Handle;
 
 use super::param::VirtualAddress;
-pub(super) use crate::net::lease::MAX_EXPIRY_MS;
-
 use crate::net::link::{LinkError, RouteNetlink, promotes_secondaries};
 use crate::net::{AddressInfo, NetworkChange, NetworkSnapshot, NewAddress};
 
@@ -42,15 +39,16 @@ impl AddressManager {
         self.netlink.snapshot(None).await
     }
 
-    /// Adds an address or renews its lease.
+    /// Adds an address. With `replaces`, one that exists gets these settings; otherwise it is left
+    /// alone, which causes no netlink event.
     ///
     /// # Errors
     /// Returns the kernel's error, with the address.
-    pub(super) async fn add_or_renew(
+    pub(super) async fn add(
         &self,
         link: u32,
         address: &VirtualAddress,
-        lifetime_s: u32,
+        replaces: bool,
     ) -> Result<(), String> {
         let (ip, prefix) = (address.ip, address.prefix);
         let new_address = NewAddress {
@@ -60,14 +58,17 @@ impl AddressManager {
             label: address.label.clone(),
             broadcast: address.broadcast,
             preferred_s: address.preferred_s,
-            valid_s: Some(lifetime_s),
+            valid_s: None,
             proto: None,
             // Skip duplicate address detection, which would cost a second. The election has already
             // chosen the owner of the address.
             nodad: true,
             noprefixroute: address.noprefixroute,
         };
-        let result = self.netlink.set_address(&new_address).await;
+        let result = match replaces {
+            true => self.netlink.set_address(&new_address).await,
+            false => self.netlink.apply(&NetworkChange::Add(new_address)).await,
+        };
         result.map_err(|e| e.to_string())
     }
 
@@ -102,7 +103,7 @@ pub(super) fn find_present<'a, 's>(
     })
 }
 
-/// Pairs each address with its interface index. Enables `promote_secondaries`, so that the expiry
+/// Pairs each address with its interface index. Enables `promote_secondaries`, so that the removal
 /// of a primary address does not remove the others.
 ///
 /// # Errors

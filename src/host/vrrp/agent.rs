@@ -7,9 +7,10 @@ use std::time::Duration;
 use super::addresses;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
 use super::param::{self, VrrpParams};
-use super::{attribute, link, no_accept, process, vmac};
+use super::{attribute, guard, link, no_accept, process, vmac};
 use crate::clock::Mono;
 use crate::net::NetworkSnapshot;
+use crate::net::lease::MAX_EXPIRY_MS;
 use crate::net::link::RouteNetlink;
 use crate::net::nft::Nft;
 use crate::net::recovery::{LinkRecovery, WATCH_ACTION};
@@ -42,6 +43,10 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
                 ocf::detach_session();
                 let result = process::run(env, param).await;
                 result.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
+            }
+            guard::GUARD_ACTION => {
+                guard::run().await;
+                Ok(())
             }
             WATCH_ACTION => {
                 let param = param::parse_params(env)?;
@@ -88,6 +93,7 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
         record_link_fault(env);
         return Err(OcfError::error(format!("fault: {fault}")));
     }
+    revoke_claim(env).await?;
     await_address_expiry(&param).await?;
     let mut child = spawn(env)
         .map_err(|e| OcfError::error(format!("failed to start the VRRP speaker: {e}")))?;
@@ -150,11 +156,18 @@ async fn query_status(env: &Env) -> Result<SpeakerResponse, OcfError> {
     response.ok_or_else(|| OcfError::error("the VRRP speaker exited unexpectedly".to_owned()))
 }
 
-/// Waits for the addresses of a killed speaker to expire. Addresses that remain after the wait were
-/// not added by the speaker and are left alone.
+/// Removes the addresses of a killed speaker.
+async fn revoke_claim(env: &Env) -> Result<(), OcfError> {
+    guard::revoke(env)
+        .await
+        .map_err(|e| OcfError::error(e.to_string()))
+}
+
+/// Waits for addresses with a lifetime to expire. Those that remain after the wait belong to
+/// something else, and are left alone.
 async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
-    let deadline = Mono::now().plus(addresses::MAX_EXPIRY_MS);
+    let deadline = Mono::now().plus(MAX_EXPIRY_MS);
     loop {
         let snapshot = netlink
             .snapshot(None)
@@ -227,6 +240,7 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
             OcfError::error(format!("failed to kill the unresponsive VRRP speaker: {e}"))
         })?;
     }
+    revoke_claim(env).await?;
     if param::may_have_drop_rules(env) {
         // A killed speaker leaves its rules behind.
         let removed = no_accept::remove(env).await;
@@ -241,8 +255,8 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
     }
     let ours = param::addresses_to_remove(env);
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
-    // An address that outlasts this wait was added permanently by something else.
-    let deadline = Mono::now().plus(addresses::MAX_EXPIRY_MS);
+    // A speaker that has run since before an upgrade gave its addresses a lifetime, and has no claim.
+    let deadline = Mono::now().plus(MAX_EXPIRY_MS);
     while Mono::now() < deadline {
         let snapshot = netlink.snapshot(None).await;
         let snapshot = snapshot.map_err(|e| OcfError::error(e.to_string()))?;

@@ -133,7 +133,7 @@ fn is_disconnect(error: &io::Error) -> bool {
     matches!(error.kind(), ConnectionReset | BrokenPipe)
 }
 
-/// Kills an unresponsive speaker. Its addresses expire by themselves.
+/// Kills an unresponsive speaker.
 pub(super) async fn kill(env: &Env) -> io::Result<()> {
     let Ok(stream) = UnixStream::connect(socket_path(env)).await else {
         return Ok(());

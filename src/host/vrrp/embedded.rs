@@ -135,12 +135,13 @@ impl SpeakerHandle {
 }
 
 /// Ends a resource's speaker so that neither its peers nor its scripts notice, and returns its state.
-/// Its addresses remain for their lifetime.
+/// Its addresses remain.
 pub(crate) async fn replace_resource(env: &Env) -> Option<String> {
     let response = control::send_request(env, &SpeakerRequest::Status)
         .await
         .transpose()?;
     control::kill(env).await.ok()?;
+    super::guard::withdraw(env);
     let _ = super::no_accept::remove(env).await;
     Some(response.ok()?.state)
 }

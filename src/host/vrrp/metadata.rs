@@ -13,7 +13,11 @@ pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
          backup, contested or fault.",
     parameters: PARAMETERS,
     actions: ACTIONS,
-    own: &["speak", crate::net::recovery::WATCH_ACTION],
+    own: &[
+        "speak",
+        super::guard::GUARD_ACTION,
+        crate::net::recovery::WATCH_ACTION,
+    ],
 };
 
 /// All are reloadable. A change of the interface, the VRID or the virtual MAC starts a new election.

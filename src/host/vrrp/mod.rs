@@ -3,7 +3,7 @@
 //!
 //! Inputs: an OCF action and `OCF_RESKEY_*`; adverts of other speakers; replies to address probes.
 //!
-//! Outputs: adverts, leased addresses, announcements, the node attributes `vrrp-NAME` and
+//! Outputs: adverts, addresses, announcements, the node attributes `vrrp-NAME` and
 //! `#vrrp-NAME`, notify script invocations.
 //!
 //! Side effects: netlink, nftables, raw sockets, a control socket for the agent and sync group
@@ -25,6 +25,7 @@ mod attribute;
 mod control;
 mod daemon_contact;
 pub(crate) mod embedded;
+mod guard;
 mod link;
 mod no_accept;
 mod probe;
@@ -39,6 +40,7 @@ mod vmac;
 use crate::ocf;
 
 pub(crate) use agent::monitor;
+pub(crate) use guard::revoke_all;
 
 /// Runs the agent and returns its exit status, if the binary was invoked as this agent.
 pub fn called_as(args: &[String]) -> Option<u8> {

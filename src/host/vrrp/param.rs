@@ -15,7 +15,7 @@ fn param_error(parameter: &str, reason: impl std::fmt::Display) -> OcfError {
 }
 
 /// A virtual address held by the master.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(super) struct VirtualAddress {
     pub(super) ip: IpAddr,
     pub(super) prefix: u8,
@@ -215,8 +215,8 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
     })
 }
 
-/// Parses only the addresses, for removal. Errors are ignored, since a resource with invalid
-/// addresses cannot have started.
+/// Parses only the addresses. Errors are ignored, since a resource with invalid addresses cannot
+/// have started.
 pub(super) fn addresses_to_remove(env: &Env) -> Vec<VirtualAddress> {
     let raw = RawParams(env);
     ["addresses", "excluded"]

@@ -21,7 +21,7 @@ use super::status::{SpeakerState, SpeakerStatusTracker};
 use super::sync_group::{self, SyncGroupTracker, SyncMemberState};
 use super::timer::BootTimer;
 use super::validate::{AcceptedAdvert, AdvertValidator, RejectedAdvert};
-use super::{no_accept, vmac};
+use super::{guard, no_accept, vmac};
 use crate::clock::{boot_us, wall_s};
 use crate::keepalived::notify::NotifyEvent;
 use crate::net::events::LinkEvents;
@@ -75,7 +75,13 @@ pub(super) struct Speaker<O> {
     interface: Option<InterfaceState>,
     /// Checksum variant for outgoing adverts.
     checksum_variant: Checksum,
+    /// The addresses that this speaker has added, with their interface indexes. They outlast
+    /// `interface`, which a fault closes.
+    held: Vec<(u32, VirtualAddress)>,
+    /// When to renew the claim on them.
     renew_us: Option<u64>,
+    /// Whether the last renewal has failed.
+    is_unguarded: bool,
     bursts: AnnounceSchedule,
     recheck_us: Option<u64>,
     probe_replies_until_us: u64,
@@ -114,7 +120,7 @@ struct InterfaceState {
     /// All virtual addresses with their interface indexes.
     addresses: Vec<(u32, VirtualAddress)>,
     links: Vec<LinkInfo>,
-    /// Why the kernel rejected some of the addresses at the last renewal.
+    /// Why the kernel rejected some of the addresses at the last attempt.
     rejections: Vec<String>,
 }
 
@@ -154,7 +160,9 @@ impl<O: SpeakerOwner> Speaker<O> {
             validator: AdvertValidator::default(),
             address_manager: AddressManager::connect().map_err(io::Error::other)?,
             interface: None,
+            held: Vec::new(),
             renew_us: None,
+            is_unguarded: false,
             bursts: AnnounceSchedule::default(),
             recheck_us: None,
             probe_replies_until_us: 0,
@@ -180,10 +188,19 @@ impl<O: SpeakerOwner> Speaker<O> {
             let applied = no_accept::apply_rules(&self.env, &self.param).await;
             applied.map_err(io::Error::other)?;
         }
+        if !is_master {
+            // A predecessor may have been killed together with its guard.
+            guard::revoke(&self.env).await?;
+        }
         self.is_resuming = is_master;
         self.check_interface().await;
         if std::mem::take(&mut self.is_resuming) {
             self.handle_request(SpeakerRequest::Inherit).await;
+            if *self.machine.state() != State::Master {
+                // Opening the interface again removes the addresses that were inherited.
+                self.interface = None;
+                self.check_interface().await;
+            }
         }
         // A speaker is created in the fault state, so a fault at startup is not a change of state.
         if self.param.is_pair && self.fault.is_some() {
@@ -274,7 +291,7 @@ impl<O: SpeakerOwner> Speaker<O> {
             WakeReason::Links => {
                 self.check_interface().await;
                 // Restore addresses that another program has removed.
-                self.renew_addresses().await;
+                self.restore_addresses(false).await;
             }
 
             WakeReason::Request(request, reply) => {
@@ -364,7 +381,14 @@ impl<O: SpeakerOwner> Speaker<O> {
             self.step(Event::Tick).await;
         }
         if self.renew_us.is_some_and(|at| at <= now_us) {
-            self.renew_addresses().await;
+            match self
+                .interface
+                .as_ref()
+                .is_some_and(|it| it.rejections.is_empty())
+            {
+                true => self.renew_claim(),
+                false => self.restore_addresses(false).await,
+            }
         }
         if self.bursts.is_due(now_us, self.param.garp) {
             self.announce();
@@ -472,7 +496,6 @@ impl<O: SpeakerOwner> Speaker<O> {
         if param.sync_group != self.param.sync_group {
             self.sync_group.start_move_grace(boot_us());
         }
-        let old_addresses = self.held_addresses();
         self.checksum_variant = param.checksum.unwrap_or(self.checksum_variant);
         self.param = param;
         self.sync_group.set_members(&self.param.sync_group);
@@ -481,15 +504,8 @@ impl<O: SpeakerOwner> Speaker<O> {
         // Reopen the sockets, since the peers may have changed.
         self.interface = None;
         self.check_interface().await;
-        let new_addresses = self.held_addresses();
-        for (link, address) in old_addresses
-            .iter()
-            .filter(|entry| !new_addresses.contains(entry))
-        {
-            self.release(*link, address).await;
-        }
         if *self.machine.state() == State::Master {
-            self.renew_addresses().await;
+            self.restore_addresses(true).await;
             self.begin_announcing();
         }
         Ok(())
@@ -674,17 +690,10 @@ impl<O: SpeakerOwner> Speaker<O> {
     async fn perform(&mut self, effect: Effect) -> Result<(), String> {
         match effect {
             Effect::Advertise(priority) => self.advertise(priority),
-            Effect::AddAddresses => return self.acquire_addresses().await,
+            Effect::AddAddresses => return self.acquire_addresses(true).await,
             Effect::RemoveAddresses => {
-                self.renew_us = None;
                 self.bursts = AnnounceSchedule::default();
-                let addresses = self
-                    .interface
-                    .as_ref()
-                    .map(|interface| interface.addresses.clone());
-                for (link, address) in addresses.unwrap_or_default() {
-                    self.release(link, &address).await;
-                }
+                self.release_addresses().await;
             }
             Effect::Announce => self.begin_announcing(),
             Effect::Probe => {

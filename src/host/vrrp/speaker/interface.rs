@@ -1,7 +1,6 @@
 //! A speaker's sockets and addresses.
 
 use super::*;
-use crate::net::lease::LIFETIME_S;
 
 /// How long the host's own address may be missing, as during a reconfiguration. Its routes go with it.
 const SOURCE_GRACE_US: u64 = 2_500_000;
@@ -127,22 +126,37 @@ impl<O: SpeakerOwner> Speaker<O> {
         Ok(())
     }
 
-    /// Returns the addresses currently held, with their interface indexes.
-    pub(super) fn held_addresses(&self) -> Vec<(u32, VirtualAddress)> {
-        let interface = self.interface.as_ref();
-        interface
-            .filter(|_| *self.machine.state() == State::Master)
-            .map(|interface| interface.addresses.clone())
-            .unwrap_or_default()
+    /// Keeps the guard from removing the addresses.
+    pub(super) fn renew_claim(&mut self) {
+        // A cluster relies on the short claim. A pair keeps its addresses until the peer would take over.
+        let silence_us = u64::from(self.param.missed) * u64::from(self.param.interval_ms) * 1000;
+        let claim_us = match self.owner.daemon() {
+            Some(_) => guard::MIN_CLAIM_US,
+            None => guard::MIN_CLAIM_US.max(silence_us),
+        };
+        let now_us = boot_us();
+        self.renew_us = Some(now_us + claim_us / 4);
+        let result = guard::renew(&self.env, &self.held, now_us + claim_us);
+        if let Some(error) = result.as_ref().err().filter(|_| !self.is_unguarded) {
+            self.log(&format!("the addresses would outlast a hang or a kill, because their guard cannot start: {error}"));
+        }
+        self.is_unguarded = result.is_err();
     }
 
-    pub(super) async fn acquire_addresses(&mut self) -> Result<(), String> {
-        // A cluster relies on the short lifetime. A pair keeps its addresses until the peer would take over.
-        let lifetime_s = match self.owner.daemon() {
-            Some(_) => LIFETIME_S,
-            None => LIFETIME_S.max(self.param.missed * self.param.interval_ms / 1000),
-        };
-        self.renew_us = Some(boot_us() + u64::from(lifetime_s) * 250_000);
+    /// Makes the held addresses those of the interface. See [`AddressManager::add`] for `replaces`.
+    pub(super) async fn acquire_addresses(&mut self, replaces: bool) -> Result<(), String> {
+        let wanted = self
+            .interface
+            .as_ref()
+            .map(|it| it.addresses.clone())
+            .unwrap_or_default();
+        if self.held != wanted {
+            for (link, address) in self.held.iter().filter(|it| !wanted.contains(it)) {
+                self.release(*link, address).await;
+            }
+            self.held = wanted;
+        }
+        self.renew_claim();
         let interface = self
             .interface
             .as_mut()
@@ -151,7 +165,7 @@ impl<O: SpeakerOwner> Speaker<O> {
         for (link, address) in &interface.addresses {
             rejections.extend(
                 self.address_manager
-                    .add_or_renew(*link, address, lifetime_s)
+                    .add(*link, address, replaces)
                     .await
                     .err(),
             );
@@ -166,20 +180,32 @@ impl<O: SpeakerOwner> Speaker<O> {
         Ok(())
     }
 
-    pub(super) async fn renew_addresses(&mut self) {
+    pub(super) async fn restore_addresses(&mut self, replaces: bool) {
         if *self.machine.state() == State::Master
-            && let Err(reason) = self.acquire_addresses().await
+            && let Err(reason) = self.acquire_addresses(replaces).await
         {
             self.step(Event::InterfaceUnusable(reason)).await;
             self.interface = None;
         }
     }
 
-    pub(super) async fn release(&self, link: u32, address: &VirtualAddress) {
-        if let Err(error) = self.address_manager.release(link, address).await {
-            // The address is no longer renewed, so it expires .
-            self.log(&error.to_string());
+    /// Removes the held addresses. If that fails, the claim stays, and the guard tries again.
+    pub(super) async fn release_addresses(&mut self) {
+        self.renew_us = None;
+        let mut is_released = true;
+        for (link, address) in std::mem::take(&mut self.held) {
+            is_released &= self.release(link, &address).await;
         }
+        if is_released {
+            guard::withdraw(&self.env);
+        }
+    }
+
+    async fn release(&self, link: u32, address: &VirtualAddress) -> bool {
+        let result = self.address_manager.release(link, address).await;
+        result
+            .inspect_err(|error| self.log(&error.to_string()))
+            .is_ok()
     }
 
     pub(super) fn begin_announcing(&mut self) {
