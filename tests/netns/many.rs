@@ -78,7 +78,9 @@ fn addresses_share_one_helper() {
     const ADDRESSES: &str = "ip -o address show to 10.77.0.128/26";
     const HELPERS: &str = "pgrep -f '[a]gent IPaddr2'";
     let lab = lab_of(1, false);
-    let cluster = start(&lab, |n| format!("IPaddr2 params ip=10.77.0.{}", 128 + n));
+    let cluster = start(&lab, |n| {
+        format!("IPaddr2 params ip=10.77.0.{} lease=true", 128 + n)
+    });
     await_count(&lab, &cluster, &format!("{ADDRESSES} dynamic"), COUNT);
     await_count(&lab, &cluster, HELPERS, 1);
 

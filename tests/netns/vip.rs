@@ -25,6 +25,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         starts_when_the_carrier_returns,
     ),
     (
+        "vip::permanent_address_ends_without_daemon_and_guard",
+        permanent_address_ends_without_daemon_and_guard,
+    ),
+    (
         "vip::address_expires_without_daemon_and_guard",
         address_expires_without_daemon_and_guard,
     ),
@@ -241,18 +245,34 @@ fn ipv6() {
 /// The daemon and the guard are both killed, so no process can remove the address. The address
 /// still disappears when its lease expires.
 fn address_expires_without_daemon_and_guard() {
+    kill_daemon_and_guard(true);
+}
+
+/// By default the address causes no events behind its gate, and the helper removes it.
+fn permanent_address_ends_without_daemon_and_guard() {
+    if crate::has_programs(&["ip", "nft"]) {
+        kill_daemon_and_guard(false);
+    }
+}
+
+fn kill_daemon_and_guard(has_lifetime: bool) {
     let lab = lab(3);
     let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
-    let config = "property stonith-enabled=false\n\
-        primitive vip ocf:systole:IPaddr2 params ip=10.77.0.100 lease=true op monitor interval=5s\n\
-        location vip-home vip 10: host1\n";
-    cluster.load(config).unwrap();
+    let lease = if has_lifetime { "lease=true" } else { "" };
+    let config = format!(
+        "property stonith-enabled=false\n\
+        primitive vip ocf:systole:IPaddr2 params ip=10.77.0.100 {lease} op monitor interval=5s\n\
+        location vip-home vip 10: host1\n"
+    );
+    cluster.load(&config).unwrap();
     let is_on = |host: &str| lab.holders(VIP) == [host];
     cluster
         .wait("the address", 20_000, || is_on("host1"))
         .unwrap();
-    std::thread::sleep(5 * SECOND);
+    std::thread::sleep(3 * SECOND);
+    let events = shell(&lab, "host1", "timeout 2 ip -4 monitor address; true");
+    assert_eq!(!events.is_empty(), has_lifetime, "{events}");
     assert!(is_on("host1"), "the address lease must be renewed");
     let held = lab.address_holds("host1", VIP);
     assert_eq!(

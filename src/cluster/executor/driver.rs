@@ -61,9 +61,10 @@ pub struct Config {
     pub ready: Option<PreStartHook>,
 }
 
-/// Hook called before each start and incoming migration. An error fails the operation.
+/// Hook called before each start and incoming migration, which may add parameters. An error fails
+/// the operation.
 #[derive(Clone)]
-pub struct PreStartHook(pub Arc<dyn Fn(&Invocation) -> Result<(), String> + Send + Sync>);
+pub struct PreStartHook(pub Arc<dyn Fn(&mut Invocation) -> Result<(), String> + Send + Sync>);
 
 impl std::fmt::Debug for PreStartHook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -559,7 +560,7 @@ impl ExecutorDriver {
             );
             let mut may_run = wait_for_guard(guard_notice, call.timeout_ms).await;
             if let (Some(ready), Ok(())) = (ready, &may_run) {
-                may_run = run_pre_start_hook(ready, call.clone()).await;
+                may_run = run_pre_start_hook(ready, &mut call).await;
             }
             let outcome = match may_run {
                 Ok(()) => {
@@ -717,9 +718,11 @@ async fn wait_for_guard(
 }
 
 /// Runs the pre-start hook on the blocking pool, since it may wait for a disk.
-async fn run_pre_start_hook(ready: PreStartHook, call: Invocation) -> Result<(), String> {
-    let result = tokio::task::spawn_blocking(move || ready.0(&call)).await;
-    result.unwrap_or_else(|e| Err(e.to_string()))
+async fn run_pre_start_hook(ready: PreStartHook, call: &mut Invocation) -> Result<(), String> {
+    let mut copy = call.clone();
+    let result = tokio::task::spawn_blocking(move || ready.0(&mut copy).map(|()| copy)).await;
+    *call = result.map_err(|e| e.to_string())??;
+    Ok(())
 }
 
 async fn sleep(wait: Option<Duration>) {

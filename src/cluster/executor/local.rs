@@ -132,8 +132,7 @@ impl LocalResourceTracker {
         }
     }
 
-    /// Adds the parameters that make the native agent hold an address under the short lease, unless
-    /// the configuration sets `lease` itself.
+    /// Tells the native agent that it holds an address under the short lease.
     pub(super) fn add_lease_parameters(&self, call: &mut Invocation) {
         let is_native = call.agent.provider.as_deref() == Some("systole")
             && matches!(&*call.agent.kind, "IPaddr2" | "Addresses");
@@ -143,9 +142,6 @@ impl LocalResourceTracker {
         if let Some((addresses, file)) = &self.state().short_leases
             && addresses.contains(&call.rsc)
         {
-            if !call.params.iter().any(|(name, _)| name == "lease") {
-                call.params.push(("lease".into(), "true".into()));
-            }
             call.params
                 .push(("CRM_meta_lease_file".into(), file.display().to_string()));
         }

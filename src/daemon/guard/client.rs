@@ -289,31 +289,34 @@ impl GuardClient {
 pub(crate) struct GateBarrier {
     client: GuardClient,
     /// When the gate was last found up to date. Starts that were waiting by then need no request.
-    passed_at_us: Mutex<u64>,
+    /// Also whether it worked then.
+    passed: Mutex<(u64, bool)>,
 }
 
 impl GateBarrier {
     pub(crate) fn new(dir: &Path) -> Self {
         Self {
             client: GuardClient::new(dir),
-            passed_at_us: Mutex::default(),
+            passed: Mutex::default(),
         }
     }
 
     /// Blocks while the guard is changing the gate. Call this after it has acknowledged the resource.
-    pub(crate) fn wait(&self, call: &Invocation) -> Result<(), String> {
+    /// Without a gate, an address under the short lease gets a kernel lifetime, unless the
+    /// configuration sets `lease` itself.
+    pub(crate) fn wait(&self, call: &mut Invocation) -> Result<(), String> {
         if !matches!(call.agent.kind.as_str(), "IPaddr" | "IPaddr2" | "Addresses") {
             return Ok(());
         }
         let (began_us, until) = (boot_us(), Mono::now().plus(call.timeout_ms));
-        let mut passed_at_us = self.passed_at_us.lock().expect("lock is not poisoned");
-        while *passed_at_us <= began_us {
+        let mut passed = self.passed.lock().expect("lock is not poisoned");
+        while passed.0 <= began_us {
             let asked_at_us = boot_us();
             if matches!(
                 self.client.request("?", &GuardMessage::GateChanging),
                 Ok(false)
             ) {
-                *passed_at_us = asked_at_us;
+                *passed = (asked_at_us, self.client.has_gate() == Some(true));
             } else if Mono::now() < until {
                 std::thread::sleep(Duration::from_millis(1));
             } else {
@@ -322,6 +325,10 @@ impl GateBarrier {
                      the address gate; see its messages in the log".to_owned(),
                 );
             }
+        }
+        let has = |name| call.params.iter().any(|it| it.0 == name);
+        if !passed.1 && has("CRM_meta_lease_file") && !has("lease") {
+            call.params.push(("lease".into(), "true".into()));
         }
         Ok(())
     }
@@ -402,7 +409,7 @@ mod tests {
             kill_process_only: false,
         };
         let barrier = GateBarrier::new(dir.path());
-        assert!(barrier.wait(&call(5)).is_err(), "no guard");
+        assert!(barrier.wait(&mut call(5)).is_err(), "no guard");
         let listener = UnixListener::bind(socket_path(dir.path())).unwrap();
         let response = Arc::new(Mutex::new("true\n"));
         let current = Arc::clone(&response);
@@ -414,9 +421,18 @@ mod tests {
         });
         for unsettled in ["true\n", ""] {
             *response.lock().unwrap() = unsettled;
-            assert!(barrier.wait(&call(50)).is_err());
+            assert!(barrier.wait(&mut call(50)).is_err());
         }
         *response.lock().unwrap() = "false\n";
-        assert_eq!(barrier.wait(&call(60_000)), Ok(()));
+        let mut independent = call(60_000);
+        independent
+            .params
+            .push(("CRM_meta_lease_file".into(), "/f".into()));
+        assert_eq!(barrier.wait(&mut independent), Ok(()));
+        assert_eq!(
+            independent.params[1],
+            ("lease".into(), "true".into()),
+            "this guard has no gate"
+        );
     }
 }

@@ -154,10 +154,10 @@ async fn start(
         session.apply(step).await?;
     }
     identity::record(env);
-    if param.address.lease {
-        duties::assign(env, param, scope, Duty::Lease).map_err(|e| {
+    if let Some(duty) = Duty::bound_of(env, param) {
+        duties::assign(env, param, scope, duty).map_err(|e| {
             OcfError::error(format!(
-                "failed to start the process that renews the address's lifetime: {e}"
+                "failed to start the helper process of the address: {e}"
             ))
         })?;
     }

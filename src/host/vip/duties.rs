@@ -5,6 +5,7 @@
 //!     lock               held while the helper runs
 //!     wake               FIFO that tells the helper of a new duty
 //!     ADDRESS.lease      renew the address's lifetime
+//!     ADDRESS.watch      remove the permanent address if the guard dies and its lease ends
 //!     ADDRESS.announce   send its remaining announcements
 //! ```
 //!
@@ -42,15 +43,28 @@ pub(super) enum HelperScope {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Duty {
     Lease,
+    Watch,
     Announce,
 }
 
 impl Duty {
-    pub(super) const ALL: [Self; 2] = [Self::Lease, Self::Announce];
+    pub(super) const ALL: [Self; 3] = [Self::Lease, Self::Watch, Self::Announce];
+    /// The duties that end an address when no other process does.
+    const BOUNDS: [Self; 2] = [Self::Lease, Self::Watch];
+
+    /// Returns the duty that ends this address. `lease=false` asks for none.
+    pub(super) fn bound_of(env: &Env, param: &VipParams) -> Option<Self> {
+        let is_watched = param.announce.may_be_gated && !env.contains_key("OCF_RESKEY_lease");
+        match param.address.lease {
+            true => Some(Self::Lease),
+            false => is_watched.then_some(Self::Watch),
+        }
+    }
 
     pub(super) fn extension(self) -> &'static str {
         match self {
             Self::Lease => "lease",
+            Self::Watch => "watch",
             Self::Announce => "announce",
         }
     }
@@ -79,9 +93,10 @@ impl HelperDir {
         Self(name.with_added_extension("helper"))
     }
 
-    /// Returns the directory of a helper, if that helper must renew the addresses of `base`.
+    /// Returns the directory of a helper, if that helper must renew or watch the addresses of `base`.
     pub(super) fn leasing(base: &Path, scope: HelperScope) -> Option<Self> {
-        Some(Self::new(base, scope)).filter(|it| it.file(base, Duty::Lease).exists())
+        Some(Self::new(base, scope))
+            .filter(|dir| Duty::BOUNDS.iter().any(|it| dir.file(base, *it).exists()))
     }
 
     fn file(&self, base: &Path, duty: Duty) -> PathBuf {
@@ -93,10 +108,14 @@ impl HelperDir {
         self.0.join("wake")
     }
 
-    /// Whether any address depends on the helper's renewals.
+    /// Whether any address depends on the helper to renew or to watch it.
     pub(super) fn has_leases(&self) -> bool {
         let mut entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        entries.any(|it| it.path().extension() == Some(Duty::Lease.extension().as_ref()))
+        entries.any(|entry| {
+            Duty::BOUNDS
+                .iter()
+                .any(|it| entry.path().extension() == Some(it.extension().as_ref()))
+        })
     }
 
     /// Starts the helper with this environment, unless it is running.

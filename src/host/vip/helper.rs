@@ -1,4 +1,4 @@
-//! The helper process, which renews and announces the addresses in its directory (see `duties`). It
+//! The helper process, which renews, watches and announces the addresses in its directory (see `duties`). It
 //! exits when nothing is left to do.
 //!
 //! Each round begins with a netlink dump, so that a node never claims an address that it has lost.
@@ -56,7 +56,7 @@ impl Task {
         };
         let needed = all
             .into_iter()
-            .filter(|it| record.duty == Duty::Lease || it.announce.count > 0);
+            .filter(|it| record.duty != Duty::Announce || it.announce.count > 0);
         Some(
             needed
                 .map(|it| Self::new(Rc::clone(&record), it, now))
@@ -68,7 +68,7 @@ impl Task {
         let mut pauses_ms = Box::new(announce::pauses_ms(param.announce));
         let mut at = Mono(record.since_ms);
         let due = match record.duty {
-            Duty::Lease => Some(now),
+            Duty::Lease | Duty::Watch => Some(now),
             Duty::Announce => pauses_ms.find_map(|ms| {
                 at = at.plus(ms);
                 (now.since(at) < MAX_LATENESS_MS).then_some(at)
@@ -216,7 +216,7 @@ impl Helper {
             self.announce(&snapshot);
         }
         drop(lock);
-        // The kernel takes up to four seconds to expire an address; another node takes over sooner.
+        // Even an address with a lifetime stays for up to four seconds; another node takes over sooner.
         join_all(
             expired
                 .iter()
@@ -233,7 +233,7 @@ impl Helper {
             .tasks
             .values_mut()
             .flatten()
-            .filter(|it| it.is_due(Duty::Lease, now))
+            .filter(|it| it.is_due(Duty::Lease, now) || it.is_due(Duty::Watch, now))
         {
             let env: &Env = &task.record.env;
             let guard = dead_guards.entry(env.get("SYSTOLE_DIR").cloned());
@@ -248,6 +248,7 @@ impl Helper {
                         expiry => due = expiry.map_or(due, |it| it.min(due)),
                     }
                 }
+                Some(_) if task.record.duty == Duty::Watch => {}
                 // More attempts follow before the lifetime ends.
                 Some(address) => drop(self.session.netlink.lease_address(address).await),
             }

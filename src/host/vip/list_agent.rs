@@ -140,13 +140,7 @@ impl Resource<'_> {
                 ))
             })
         };
-        let renew = || {
-            if all[0].address.lease {
-                assign(Duty::Lease)
-            } else {
-                Ok(())
-            }
-        };
+        let renew = || Duty::bound_of(env, &all[0]).map_or(Ok(()), assign);
         self.write("json", &Vec::from_iter(self.recorded.iter().chain([env])))?;
         let obsolete = distinct(&self.recorded, all);
         if !obsolete.is_empty() {

@@ -231,7 +231,8 @@ const PARAMETERS: &[Parameter] = &[
         "Expire the address automatically",
         "Adds the address with a lifetime of two seconds, which a helper process renews while the \
          node's guard process is running. The address therefore expires even if both the daemon \
-         and the guard are killed.",
+         and the guard are killed. Each renewal is a netlink event. If it is unset, an independent \
+         address gets a lifetime only on a node without the address gate.",
     ),
     parameter(
         "drain",
