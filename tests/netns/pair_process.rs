@@ -17,6 +17,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "pair_process::addresses_are_permanent_and_guarded",
         addresses_are_permanent_and_guarded,
     ),
+    (
+        "pair_process::weighted_check_delays_no_election",
+        weighted_check_delays_no_election,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -150,4 +154,15 @@ fn addresses_are_permanent_and_guarded() {
         sh(&next);
         await_holders(&lab, &[]);
     }
+}
+
+fn weighted_check_delays_no_election() {
+    let lab = lab_of(1, false);
+    let check = "vrrp_script slow {\nscript \"/bin/sleep 50\"\ninterval 60\nweight -5\n}\n";
+    start(
+        &lab,
+        "host1",
+        &(check.to_owned() + &instance("track_script {\nslow\n}")),
+    );
+    await_holders(&lab, &["host1"]);
 }

@@ -250,8 +250,14 @@ impl Config {
         })
     }
 
+    /// Whether an instance waits for the first value of a check. A script with a weight cannot cause
+    /// a fault, and may hang until some host has the addresses.
+    pub(super) fn is_awaited(&self, track: &Track) -> bool {
+        track.weight == 0 || !matches!(self.checks.get(&track.check), Some(Check::Script { .. }))
+    }
+
     /// Returns an instance's priority and fault, given the values of the checks. A check that has no
-    /// value yet, after a reload, changes nothing.
+    /// value yet changes nothing.
     pub(super) fn standing(
         &self,
         instance: &Instance,

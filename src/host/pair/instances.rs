@@ -76,7 +76,7 @@ impl Instances {
         })
     }
 
-    /// Starts and reconfigures speakers. One starts once all checks of its sync group have a result.
+    /// Starts and reconfigures speakers. One starts once no check of its sync group is awaited.
     pub(super) async fn update(
         &mut self,
         config: &Config,
@@ -133,7 +133,7 @@ impl Instances {
                     let is_checked = group
                         .iter()
                         .flat_map(|it| &it.1.tracks)
-                        .all(|it| values.contains_key(&it.check));
+                        .all(|it| values.contains_key(&it.check) || !config.is_awaited(it));
                     if leads || is_checked || self.inherited.contains_key(name) {
                         self.start(config, name, env, leads).await;
                     }
