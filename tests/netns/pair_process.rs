@@ -21,6 +21,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "pair_process::weighted_check_delays_no_election",
         weighted_check_delays_no_election,
     ),
+    (
+        "pair_process::runs_without_instances",
+        runs_without_instances,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -165,4 +169,15 @@ fn weighted_check_delays_no_election() {
         &(check.to_owned() + &instance("track_script {\nslow\n}")),
     );
     await_holders(&lab, &["host1"]);
+}
+
+fn runs_without_instances() {
+    let lab = lab_of(1, false);
+    start(&lab, "host1", "global_defs {\n}");
+    shell(&lab, "host1", &format!("{START} --config-test"));
+    for (conf, holders) in [(instance(""), &["host1"][..]), (String::new(), &[])] {
+        write(&lab, "host1", &conf);
+        shell(&lab, "host1", "kill -HUP $(cat /run/keepalived.pid)");
+        await_holders(&lab, holders);
+    }
 }

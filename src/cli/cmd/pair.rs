@@ -170,7 +170,7 @@ fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
         options.file = copy.display().to_string();
     }
     let imported = file::read(&options, &hostname(), None)?;
-    if imported.pair.instances.is_empty() {
+    if imported.pair.instances.is_empty() && saved.is_none() {
         return Err(file::no_instance(&options));
     }
     file::problems(&imported).for_each(|it| shell.note(&it.to_string()));

@@ -13,7 +13,6 @@ use crate::cmd::import::hostname;
 use crate::failure::Failure;
 use crate::import::ImportResult;
 use crate::rpc::Paths;
-use crate::terms::CrmExit;
 
 /// keepalived's exit statuses.
 const EXIT_CONFIG: u8 = 2;
@@ -269,7 +268,7 @@ impl KeepalivedArgs {
     /// Reads the file. Mistakes that are not `known` from the running configuration make a reload fail.
     fn load(&self, known: &mut Option<Vec<String>>) -> Result<Loaded, String> {
         let (options, is_observed) = self.options();
-        let imported = read(&options, self.host_only).or_else(|failure| {
+        let imported = read(&options).or_else(|failure| {
             let rest =
                 (known.is_none() && !self.load_only).then(|| file::read_leniently(&options).ok());
             rest.flatten()
@@ -305,7 +304,7 @@ impl KeepalivedArgs {
     }
 
     fn test(&self, output: Option<&Path>) -> Result<(), (u8, String)> {
-        let lines: Vec<String> = match read(&self.options().0, false) {
+        let lines: Vec<String> = match read(&self.options().0) {
             Ok(imported) => file::problems(&imported).map(ToString::to_string).collect(),
             Err(failure) => vec![describe(&failure)],
         };
@@ -321,18 +320,9 @@ impl KeepalivedArgs {
     }
 }
 
-fn read(options: &SavedOptions, may_be_empty: bool) -> Result<ImportResult, Failure> {
+fn read(options: &SavedOptions) -> Result<ImportResult, Failure> {
     let imported = file::read(options, &hostname(), None)?;
     file::check(&imported)?;
-    if !may_be_empty && is_empty(&imported) {
-        return Err(Failure::new(
-            CrmExit::DATA,
-            format!(
-                "{} defines no vrrp_instance or virtual_server for this host",
-                options.file
-            ),
-        ));
-    }
     Ok(imported)
 }
 
