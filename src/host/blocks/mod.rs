@@ -18,6 +18,7 @@ mod braces;
 mod location;
 mod repeat;
 mod variables;
+mod words;
 
 use std::collections::BTreeMap;
 
@@ -26,6 +27,8 @@ use crate::terms::encoding::{REPLACEMENT, UNDECODABLE};
 pub use braces::expand_braces;
 pub use location::{BlockSyntaxError, SourceLocation};
 use variables::{BuiltinContext, VariableTable, parse_definition};
+pub use words::COMMAND_KEYWORDS;
+use words::{Token, strip_comment, tokenize};
 
 /// Maximum nesting depth of blocks and includes.
 const MAX_DEPTH: usize = 32;
@@ -151,7 +154,7 @@ fn read_with(
 }
 
 struct BlockParser<'a> {
-    /// Whether `;` ends a line.
+    /// Whether this is a parameter, in which `;` ends a line.
     semicolons: bool,
     host: Option<&'a str>,
     include: Include<'a>,
@@ -180,15 +183,15 @@ impl BlockParser<'_> {
         let mut lines = (1..).zip(text.lines());
         while let Some((number, first)) = lines.next() {
             let at = SourceLocation::new(file, number);
-            let (first, mut continues) = strip_comment(first);
+            let (first, mut continues) = strip_comment(first, self.semicolons);
             let mut line = first.to_owned();
             // Line continuation applies only to variable definitions; elsewhere keepalived reads
             // the next line separately.
             if continues && parse_definition(split_host_condition(first).1).is_some() {
                 while continues && line.len() < MAX_LINE_LEN {
-                    let (next, more) = lines
-                        .next()
-                        .map_or(("", false), |(_, next)| strip_comment(next));
+                    let (next, more) = lines.next().map_or(("", false), |(_, next)| {
+                        strip_comment(next, self.semicolons)
+                    });
                     line.push('\n');
                     line.push_str(next);
                     continues = more;
@@ -435,35 +438,6 @@ impl BlockParser<'_> {
     }
 }
 
-/// Returns the start of the comment: a `#` or `!` outside double quotes, even within a word.
-fn find_comment(line: &str) -> Option<usize> {
-    let mut quoted = false;
-    let mut escaped = false;
-    for (at, c) in line.char_indices() {
-        match c {
-            _ if escaped => escaped = false,
-            '\\' => escaped = true,
-            '"' => quoted = !quoted,
-            '#' | '!' if !quoted => return Some(at),
-            _ => {}
-        }
-    }
-    None
-}
-
-/// Strips the comment and any trailing `\`, and returns whether the line continues.
-fn strip_comment(line: &str) -> (&str, bool) {
-    let line = line.trim();
-    let continues = line.ends_with('\\');
-    let text = line[..find_comment(line).unwrap_or(line.len())].trim_end();
-    let text = if continues {
-        text.trim_end_matches('\\')
-    } else {
-        text
-    };
-    (text.trim_end(), continues)
-}
-
 /// Splits a line into its host condition (without `@`) and the rest.
 fn split_host_condition(line: &str) -> (Option<&str>, &str) {
     match line.strip_prefix('@') {
@@ -473,73 +447,6 @@ fn split_host_condition(line: &str) -> (Option<&str>, &str) {
             (Some(condition), rest.trim())
         }
     }
-}
-
-enum Token {
-    Word(String),
-    Open,
-    Close,
-    End,
-}
-
-/// Splits a line into words and braces. A brace is a separate token only if it stands alone or ends
-/// a word.
-fn tokenize(
-    at: &SourceLocation,
-    line: &str,
-    semicolons: bool,
-) -> Result<Vec<Token>, BlockSyntaxError> {
-    let mut found = Vec::new();
-    let mut word: Option<String> = None;
-    let mut quote: Option<char> = None;
-    let mut chars = line.chars().peekable();
-    while let Some(c) = chars.next() {
-        if let Some(mark) = quote {
-            let open = word.get_or_insert_default();
-            if c == mark {
-                quote = None;
-            } else if c == '\\'
-                && chars
-                    .peek()
-                    .is_some_and(|next| *next == mark || *next == '\\')
-            {
-                open.extend(chars.next());
-            } else {
-                open.push(c);
-            }
-            continue;
-        }
-        match c {
-            '\\' if chars.peek().is_some_and(|next| "#!".contains(*next)) => {
-                word.get_or_insert_default().extend(chars.next());
-            }
-            '"' | '\'' => {
-                quote = Some(c);
-                word.get_or_insert_default();
-            }
-            '{' | '}'
-                if word.is_none()
-                    || c == '{' && chars.peek().is_none_or(|next| next.is_whitespace()) =>
-            {
-                found.extend(word.take().map(Token::Word));
-                found.push(if c == '{' { Token::Open } else { Token::Close });
-            }
-            ';' if semicolons => {
-                found.extend(word.take().map(Token::Word));
-                found.push(Token::End);
-            }
-            c if c.is_whitespace() => found.extend(word.take().map(Token::Word)),
-            c => word.get_or_insert_default().push(c),
-        }
-    }
-    if let Some(mark) = quote {
-        return Err(
-            BlockSyntaxError::at(at, format!("the quote {mark} is never closed"))
-                .with_hint(format!("close it with {mark}")),
-        );
-    }
-    found.extend(word.map(Token::Word));
-    Ok(found)
 }
 
 #[cfg(test)]

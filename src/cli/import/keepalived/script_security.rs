@@ -1,7 +1,7 @@
 //! Applies keepalived's rules on who runs a script, and which scripts are not run at all. Like
 //! keepalived, it checks users and permissions when it reads the file.
 
-use crate::blocks::Item;
+use crate::blocks::{COMMAND_KEYWORDS, Item};
 use crate::import::ImportContext;
 use crate::import::draft::ImportBuilder;
 
@@ -11,25 +11,6 @@ use super::read::user_words;
 const DEFAULT_USER: &str = "keepalived_script";
 /// Starts the note on a script that is left out.
 const DISABLED_SCRIPT_NOTE: &str = "keepalived does not run this script";
-
-/// Keywords whose arguments are a command, and optionally a user and a group.
-const NOTIFY_KEYWORDS: [&str; 15] = [
-    "startup_script",
-    "shutdown_script",
-    "notify",
-    "notify_master",
-    "notify_backup",
-    "notify_fault",
-    "notify_stop",
-    "notify_master_rx_lower_pri",
-    "notify_up",
-    "notify_down",
-    "quorum_up",
-    "quorum_down",
-    "notify_fifo_script",
-    "vrrp_notify_fifo_script",
-    "lvs_notify_fifo_script",
-];
 
 /// The owner and mode of a program, or of a directory on the way to it.
 #[derive(Debug, Clone)]
@@ -102,7 +83,7 @@ fn script_of(item: &Item) -> Option<(&str, &[String])> {
     let command = match item.words.first()?.as_str() {
         "vrrp_script" => find("script")?,
         "MISC_CHECK" => find("misc_path")?,
-        word if NOTIFY_KEYWORDS.contains(&word) => {
+        word if COMMAND_KEYWORDS.contains(&word) => {
             return Some((item.words.get(1)?, user_words(item)));
         }
         _ => return None,

@@ -81,7 +81,7 @@ fn variables_are_resolved_on_use() {
     let text = "$A=10.${B}.1\n$B=1\nx ${A}/24\n$B=2\nx ${A}/24\n$IF=@lb2\n$IF never\ny $B.5 $NOPE ${B}\"${B} c\"\n";
     assert_eq!(
         expand(text),
-        ["x 10.1.1/24", "x 10.2.1/24", "y $B.5 $NOPE \"22 c\""]
+        ["x 10.1.1/24", "x 10.2.1/24", "y $B.5 $NOPE 2 \"2 c\""]
     );
     let builtins =
         "a ${_PWD}/x\nb ${_INSTANCE}\nc ${_HASH}${_BANG}d\ne ${_RANDOM 7 7}\n$_PWD=own\n${_PWD}\n";
