@@ -93,6 +93,7 @@ pub(super) fn read(
                 builder.note_converted(at, "${_PWD}", new);
             }
 
+            remove_repeated_commands(&mut tree.items, builder);
             let user = script_security::apply(&mut tree.items, context, builder);
             if let Some(user) = &user {
                 let new =
@@ -117,6 +118,28 @@ pub(super) fn read(
     }
     let recorded = context.existing.map(|_| files.as_slice());
     builder.with_marks(recorded, |builder| write::write(&hosts, context, builder))
+}
+
+/// Keeps the first of two commands for one event, as keepalived does. Of other lines the last counts.
+fn remove_repeated_commands(items: &mut Vec<blocks::Item>, builder: &mut ImportBuilder) {
+    let mut first_lines = BTreeMap::new();
+    items.retain_mut(|item| {
+        item.block
+            .iter_mut()
+            .for_each(|it| remove_repeated_commands(it, builder));
+        let Some(keyword) = blocks::COMMAND_KEYWORDS.into_iter().find(|it| item.is(it)) else {
+            return true;
+        };
+        let Some(first) = first_lines.get(keyword) else {
+            first_lines.insert(keyword, item.at.line);
+            return true;
+        };
+        let why = format!(
+            "only the {keyword} of line {first} runs, as with keepalived; call both from one script"
+        );
+        builder.note_mistake(&item.at, item.text(), why);
+        false
+    });
 }
 
 /// Reports the `@ID` lines that apply to none of the imported nodes.

@@ -81,3 +81,16 @@ fn master_without_a_priority_is_the_owner() {
     assert_eq!(priority("state MASTER\npriority 100"), "100");
     assert_eq!(priority("state BACKUP"), "100");
 }
+
+#[test]
+fn first_of_two_notify_lines_runs() {
+    let imported = import_for("lb1", &instance("notify /bin/first\nnotify /bin/second"));
+    assert_eq!(
+        imported.pair.instances["A"].notifications.params["notify"],
+        "/bin/first"
+    );
+    assert_eq!(
+        verdicts(&imported, "notify /bin/second"),
+        ["5 no equivalent"]
+    );
+}
