@@ -25,6 +25,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "pair_process::runs_without_instances",
         runs_without_instances,
     ),
+    (
+        "pair_process::check_outlasts_its_user",
+        check_outlasts_its_user,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -180,4 +184,26 @@ fn runs_without_instances() {
         shell(&lab, "host1", "kill -HUP $(cat /run/keepalived.pid)");
         await_holders(&lab, holders);
     }
+}
+
+fn check_outlasts_its_user() {
+    let lab = lab_of(1, false);
+    let check =
+        "vrrp_script ok {\nscript \"/usr/bin/test ! -e /run/sick\"\nuser monitor\ntimeout 9\n}\n";
+    write(
+        &lab,
+        "host1",
+        &(check.to_owned() + &instance("track_script {\nok\n}")),
+    );
+    let users = "echo monitor:x:0:0::/:/bin/sh > /run/passwd; mount --bind /run/passwd /etc/passwd";
+    shell(
+        &lab,
+        "host1",
+        &format!("unshare -m sh -c '{users} && {START}'"),
+    );
+    await_holders(&lab, &["host1"]);
+    shell(&lab, "host1", ": > /run/passwd; sleep 3");
+    assert_eq!(lab.holders(VIP), ["host1"]);
+    shell(&lab, "host1", "touch /run/sick");
+    await_holders(&lab, &[]);
 }

@@ -108,13 +108,19 @@ impl Task {
                 let (script, mut streak) = (command.script(), Streak::default());
                 while self.is_wanted() {
                     let next = Instant::now() + interval;
-                    let before = std::mem::replace(
-                        &mut self.reason,
-                        script.run(command.timeout).await.err(),
-                    );
+                    let result = script
+                        .attempt(command.timeout, std::future::pending())
+                        .await;
+                    let could_run = result.is_ok();
+                    let reason = match result.flatten() {
+                        Ok(0) => None,
+                        Ok(status) => Some(format!("exit status {status}")),
+                        Err(why) => Some(why),
+                    };
+                    let before = std::mem::replace(&mut self.reason, reason);
                     // A deployment may break the script on both hosts, which says nothing about the service.
-                    if self.reason.is_some()
-                        && let Err(why) = script.program()
+                    if let Some(why) = &self.reason
+                        && (!could_run || script.program().is_err())
                     {
                         if before != self.reason {
                             log(&format!("VRRP_Script({name}) keeps its result: {why}"));

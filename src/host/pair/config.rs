@@ -250,6 +250,17 @@ impl Config {
         })
     }
 
+    /// Returns the users of the scripts that run only at an event.
+    pub(super) fn notify_users(&self) -> BTreeSet<&String> {
+        let instances = self.instances.values().map(|it| &it.notifications);
+        let users = instances
+            .chain(self.groups.values())
+            .filter_map(|it| it.params.get("notify_user"));
+        users
+            .chain(self.shutdown.iter().filter_map(|it| it.user.as_ref()))
+            .collect()
+    }
+
     /// Whether an instance waits for the first value of a check. A script with a weight cannot cause
     /// a fault, and may hang until some host has the addresses.
     pub(super) fn is_awaited(&self, track: &Track) -> bool {

@@ -27,7 +27,7 @@ use crate::clock::Mono;
 use crate::keepalived::notify::NotifyEvent;
 use crate::ocf::{self, Env};
 use crate::pair_control::{Request, Response, STORED_SUSPENDED, SUSPENDED, run_dir};
-use crate::process::script::search_path;
+use crate::process::script::{Script, search_path};
 use crate::process::{self, ProcessExit, ProcessSpec};
 
 /// The interval of reports to peers, and of retries.
@@ -301,6 +301,14 @@ impl Host {
             .await;
         self.instances.notifier.configure(&config).await;
         self.checks.configure(&config.checks);
+        // Their directory server may be down when a script is due.
+        for user in config.notify_users() {
+            let script = Script {
+                words: Vec::new(),
+                user: Some(user.clone()),
+            };
+            tokio::spawn(async move { script.ids().await });
+        }
         // The node is probably in standby. If not, the daemon starts the new resources.
         if !self.config.instances.is_empty()
             && self

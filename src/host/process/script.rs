@@ -1,5 +1,7 @@
 //! The one runner of users' check and notify scripts: in pairs, load balancers and clusters.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -66,14 +68,21 @@ pub(crate) struct Script {
 }
 
 impl Script {
-    /// Returns the IDs of its user and group.
+    /// Returns the IDs of its user and group. While a directory server is down, they are the last
+    /// known ones.
     pub(crate) async fn ids(&self) -> Result<Option<(u32, u32)>, String> {
+        static KNOWN: Mutex<BTreeMap<String, (u32, u32)>> = Mutex::new(BTreeMap::new());
         let Some(user) = self.user.clone() else {
             return Ok(None);
         };
-        let ids = tokio::task::spawn_blocking(move || match user.split_once(':') {
-            Some((user, group)) => nss::ids(user, Some(group).filter(|it| !it.is_empty())),
-            None => nss::ids(&user, None),
+        let ids = tokio::task::spawn_blocking(move || {
+            let found = match user.split_once(':') {
+                Some((user, group)) => nss::ids(user, Some(group).filter(|it| !it.is_empty())),
+                None => nss::ids(&user, None),
+            };
+            let mut known = KNOWN.lock().expect("lock is not poisoned");
+            known.extend(found.as_ref().map(|ids| (user.clone(), *ids)));
+            found.or_else(|why| known.get(&user).copied().ok_or(why))
         });
         ids.await.map_err(|error| error.to_string())?.map(Some)
     }
@@ -104,6 +113,16 @@ impl Script {
         limit: Option<Duration>,
         stop: impl Future<Output = ()>,
     ) -> Result<i32, String> {
+        self.attempt(limit, stop).await.flatten()
+    }
+
+    /// Like [`Self::status`]. The outer error says why the script could not run, which says nothing
+    /// about what it checks.
+    pub(crate) async fn attempt(
+        &self,
+        limit: Option<Duration>,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Result<i32, String>, String> {
         let program = self.program()?.display().to_string();
         let words = [&[program], &self.words[1..]].concat();
         let mut spec = ProcessSpec::new("");
@@ -118,7 +137,7 @@ impl Script {
             .collect();
         (spec.timeout, spec.run_as) = (limit, self.ids().await?);
         let (spec, output) = (spec.env("PATH", search_path()), Output::File("/dev/null"));
-        match execute(&words, spec, output, stop).await.how {
+        Ok(match execute(&words, spec, output, stop).await.how {
             ProcessExit::Exited(status) => Ok(status),
             ProcessExit::Signaled(signal) => {
                 Err(format!("terminated by signal: {}", signal_text(signal)))
@@ -127,8 +146,8 @@ impl Script {
                 "killed after {} s",
                 limit.unwrap_or_default().as_secs_f64()
             )),
-            ProcessExit::CannotExec(_, error) => Err(format!("failed to execute: {error}")),
-        }
+            ProcessExit::CannotExec(_, error) => return Err(format!("failed to execute: {error}")),
+        })
     }
 
     /// Like [`Self::status`], but any status other than 0 is an error.
