@@ -29,6 +29,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "pair_process::check_outlasts_its_user",
         check_outlasts_its_user,
     ),
+    (
+        "pair_process::instance_names_tell_processes_apart",
+        instance_names_tell_processes_apart,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -206,4 +210,34 @@ fn check_outlasts_its_user() {
     assert_eq!(lab.holders(VIP), ["host1"]);
     shell(&lab, "host1", "touch /run/sick");
     await_holders(&lab, &[]);
+}
+
+fn instance_names_tell_processes_apart() {
+    let lab = lab_of(1, false);
+    let other = instance("").replace("51", "52").replace("0.100", "0.101");
+    write(&lab, "host1", &other);
+    shell(
+        &lab,
+        "host1",
+        "mv /run/k.conf /run/other.conf; systole keepalived -f /run/other.conf",
+    );
+    shell(&lab, "host1", "systole keepalived -f /run/other.conf");
+    write(&lab, "host1", &instance(""));
+    assert_eq!(run(&lab, "host1", START).code, 1, "nothing was started");
+
+    start(&lab, "host1", &format!("instance blue\n{}", instance("")));
+    await_holders(&lab, &["host1"]);
+    let refusal = run(
+        &lab,
+        "host1",
+        &format!("echo }} >> /run/k.conf; {START} --reload"),
+    );
+    assert!(refusal.err.contains("unmatched }"), "{refusal:?}");
+    shell(
+        &lab,
+        "host1",
+        "kill $(cat /run/keepalived/keepalived_blue.pid)",
+    );
+    await_holders(&lab, &[]);
+    assert_eq!(lab.holders([10, 77, 0, 101].into()), ["host1"]);
 }

@@ -378,7 +378,7 @@ fn start(shell: &mut Shell, options: &SavedOptions, data: &Path) -> Result<(), F
     if pair_control::is_running(&run_dir(PID_FILE)) {
         return reload(&run_dir(PID_FILE));
     }
-    let keepalived = Keepalived::find();
+    let keepalived = Keepalived::find(file::own_pid_file(options, None).as_deref());
     keepalived.stop()?;
     if let Err(why) = block_on(pair_control::start(data))? {
         match keepalived.restart() {

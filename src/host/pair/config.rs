@@ -32,6 +32,8 @@ pub struct Config {
     pub mail: Option<Mail>,
     /// The network namespace.
     pub namespace: Option<String>,
+    /// The keyword `instance`, which tells the processes of one host apart.
+    pub name: Option<String>,
 }
 
 /// A `vrrp_instance`.

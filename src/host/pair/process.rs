@@ -26,7 +26,7 @@ use super::status::{self, Publisher};
 use crate::clock::Mono;
 use crate::keepalived::notify::NotifyEvent;
 use crate::ocf::{self, Env};
-use crate::pair_control::{Request, Response, STORED_SUSPENDED, SUSPENDED, run_dir};
+use crate::pair_control::{FILE_LINK, Request, Response, STORED_SUSPENDED, SUSPENDED, run_dir};
 use crate::process::script::{Script, search_path};
 use crate::process::{self, ProcessExit, ProcessSpec};
 
@@ -52,6 +52,8 @@ pub struct Loaded {
 /// Where the process keeps and finds its files.
 #[derive(Debug)]
 pub struct Setup {
+    /// The absolute path of keepalived.conf.
+    pub file: PathBuf,
     /// The PID files. The first one identifies the process.
     pub pid_files: Vec<PathBuf>,
     /// The node's data directory, which need not exist.
@@ -89,6 +91,8 @@ pub fn run(
     let lock = File::open(&dir)?;
     lock.try_lock()
         .map_err(|_| io::Error::other("the pair process is already running"))?;
+    let _ = fs::remove_file(dir.join(FILE_LINK));
+    std::os::unix::fs::symlink(&setup.file, dir.join(FILE_LINK))?;
     if let Some(name) = &first.config.namespace {
         ocf::enter_namespace(name).map_err(|it| io::Error::other(it.reason))?;
     }

@@ -10,6 +10,7 @@
 //! /run/keepalived.pid
 //! /run/keepalived.systole/   locked while the process runs
 //!   socket                   one JSON line each way
+//!   file                     a link to its keepalived.conf
 //!   suspended/ID             the cluster has stopped this resource
 //! DATA/pair.json             the options of `systole pair`
 //! DATA/pair-suspended/ID     a suspension that outlasts a reboot
@@ -32,6 +33,8 @@ pub use service::{has_keepalived_unit, retire, spawn, start, start_once, stop};
 
 /// The default PID file.
 pub const PID_FILE: &str = "/run/keepalived.pid";
+/// The link, in the run directory, to the file that the process runs.
+pub const FILE_LINK: &str = "file";
 /// The parameter that marks a resource as a view of the pair process.
 pub const FILE_PARAMETER: &str = "pair_file";
 /// The parameter with the [`digest`] of the parameters that the file gave the resource.

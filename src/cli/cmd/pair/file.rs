@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use systole_host::pair::log;
 use systole_host::pair_control::{SavedOptions, has_keepalived_unit};
@@ -25,9 +26,21 @@ pub(super) fn read(
 
 /// Reads as much as possible, because a process that starts has no configuration to keep.
 pub(super) fn read_leniently(options: &SavedOptions) -> Result<ImportResult, Failure> {
+    let mut imported = read_repairing(options, log)?;
+    while let Err((id, why)) = imported.pair.check() {
+        log(&format!("{id} is left out: {why}"));
+        let id = id.to_owned();
+        imported.pair.instances.retain(|_, it| it.id != id);
+        imported.pair.servers.remove(&id);
+    }
+    Ok(imported)
+}
+
+/// Skips the lines with syntax errors, which go to `report`.
+fn read_repairing(options: &SavedOptions, report: fn(&str)) -> Result<ImportResult, Failure> {
     let mut repairs = 0..MAX_REPAIRS;
-    let mut imported = read_with(options, &hostname(), None, |text, error| {
-        log(&error.to_string());
+    read_with(options, &hostname(), None, |text, error| {
+        report(&error.to_string());
         let mut lines: Vec<&str> = text.lines().collect();
         match lines.get_mut((error.at.line as usize).saturating_sub(1)) {
             _ if error.message.starts_with("the block")
@@ -40,14 +53,7 @@ pub(super) fn read_leniently(options: &SavedOptions) -> Result<ImportResult, Fai
         }
         *text = lines.join("\n") + "\n";
         repairs.next().is_some()
-    })?;
-    while let Err((id, why)) = imported.pair.check() {
-        log(&format!("{id} is left out: {why}"));
-        let id = id.to_owned();
-        imported.pair.instances.retain(|_, it| it.id != id);
-        imported.pair.servers.remove(&id);
-    }
-    Ok(imported)
+    })
 }
 
 /// `repair` may change the text of the file with an error, and returns whether to try again.
@@ -63,8 +69,7 @@ fn read_with(
         options.config_id.clone().unwrap_or_else(hostname)
     ));
     let alerts = alerts_directory();
-    let has_unit_name =
-        has_keepalived_unit() || !std::path::Path::new("/run/systemd/system").is_dir();
+    let has_unit_name = has_keepalived_unit() || !Path::new("/run/systemd/system").is_dir();
     let (local, texts) = (local_context(node, &alerts), RefCell::new(BTreeMap::new()));
     let include = |from: &str, pattern: &str| {
         let mut files = (local.include)(from, pattern)?;
@@ -104,6 +109,22 @@ fn read_with(
             }
         }
     }
+}
+
+/// Returns keepalived's PID file for a file with `instance` or a network namespace. It must be
+/// found even if an edit has broken the file, so that a reload can say what is wrong.
+pub(super) fn own_pid_file(options: &SavedOptions, namespace: Option<&str>) -> Option<PathBuf> {
+    let config = read_repairing(options, |_| {}).ok()?.pair;
+    let namespace = namespace.or(config.namespace.as_deref());
+    let name = match &config.name {
+        Some(name) => format!("keepalived_{}.pid", name.replace('/', "_")),
+        None => namespace.map(|_| "keepalived.pid".to_owned())?,
+    };
+    Some(
+        Path::new("/run/keepalived")
+            .join(namespace.unwrap_or_default().replace('/', "_"))
+            .join(name),
+    )
 }
 
 /// Checks the values, and names the line of a wrong one's block.

@@ -32,13 +32,15 @@ pub(super) struct Keepalived {
 }
 
 impl Keepalived {
-    pub(super) fn find() -> Self {
+    /// `own_pid_file` is the one that its configuration selects.
+    pub(super) fn find(own_pid_file: Option<&Path>) -> Self {
         let has_systemd = Path::new("/run/systemd/system").is_dir()
             && !systole_host::pair_control::has_keepalived_unit();
         let instance = match has_systemd && systemctl("is-active").is_ok() {
             true => Instance::Unit,
-            false => PID_FILES
-                .iter()
+            false => own_pid_file
+                .into_iter()
+                .chain(PID_FILES.map(Path::new))
                 .find_map(read_pid)
                 .map_or(Instance::None, Instance::Process),
         };

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
 use systole_host::pair::{self, JSON_SIGNAL, Loaded, LogSettings, Setup, log};
-use systole_host::pair_control::{self, PID_FILE, SavedOptions, run_dir};
+use systole_host::pair_control::{self, FILE_LINK, PID_FILE, SavedOptions, run_dir};
 
 use super::file::{self, DEFAULT_FILE};
 use super::{block_on, reload};
@@ -60,9 +60,10 @@ pub struct KeepalivedArgs {
     /// The syslog facility: 0 to 7, local0 to local7, user or daemon
     #[arg(short = 'S', long, value_name = "FACILITY", default_value = "daemon", value_parser = parse_facility)]
     log_facility: u8,
-    /// The PID file
-    #[arg(short = 'p', long, value_name = "FILE", default_value = PID_FILE)]
-    pid: PathBuf,
+    /// The PID file. Default: /run/keepalived.pid, or one in /run/keepalived for a file with
+    /// `instance` or a network namespace
+    #[arg(short = 'p', long, value_name = "FILE")]
+    pid: Option<PathBuf>,
     /// A second PID file
     #[arg(short = 'r', long = "vrrp_pid", value_name = "FILE")]
     vrrp_pid: Option<PathBuf>,
@@ -155,7 +156,7 @@ fn describe(failure: &Failure) -> String {
 
 impl KeepalivedArgs {
     fn run(&self, words: &[String]) -> Result<(), (u8, String)> {
-        let (dir, failed) = (run_dir(&self.pid), |it: Failure| (1, describe(&it)));
+        let failed = |it: Failure| (1, describe(&it));
         if self.version {
             return Err((
                 0,
@@ -179,6 +180,8 @@ impl KeepalivedArgs {
         if let Some(output) = &self.config_test {
             return self.test(output.as_deref());
         }
+        let pid_file = self.pid_file();
+        let dir = run_dir(&pid_file);
         if self.status {
             let summary = block_on(pair::Summary::read(&dir)).map_err(failed)?;
             let summary = summary.map_err(|why| (1, why))?;
@@ -206,8 +209,19 @@ impl KeepalivedArgs {
         if self.load_only {
             return Ok(());
         }
-        if pair_control::is_running(&dir) || super::keepalived::runs_with(&self.pid) {
-            return Err((0, "daemon is already running".to_owned()));
+        let file = std::path::absolute(self.options().0.file).map_err(|it| failed(it.into()))?;
+        if pair_control::is_running(&dir) || super::keepalived::runs_with(&pid_file) {
+            return Err(match std::fs::read_link(dir.join(FILE_LINK)) {
+                Ok(running) if running == file => (0, "daemon is already running".to_owned()),
+                _ => (
+                    1,
+                    format!(
+                        "daemon is already running, but not this process for {}; stop it, or give this one \
+                     its own PID file with --pid or the keyword `instance`",
+                        file.display()
+                    ),
+                ),
+            });
         }
         if !self.dont_fork && !self.clean_up {
             return block_on(pair_control::spawn(&dir, words, None))
@@ -216,7 +230,8 @@ impl KeepalivedArgs {
         }
         let paths = Paths::from_env();
         let setup = Setup {
-            pid_files: [&self.pid]
+            file,
+            pid_files: [&pid_file]
                 .into_iter()
                 .chain(&self.vrrp_pid)
                 .cloned()
@@ -230,10 +245,23 @@ impl KeepalivedArgs {
         pair::run(&setup, first, &mut || self.load(&mut known)).map_err(|it| failed(it.into()))
     }
 
+    /// Returns the PID file, which identifies the process. A daemon looks only for the default one.
+    fn pid_file(&self) -> PathBuf {
+        let named = || {
+            let (options, is_observed) = self.options();
+            file::own_pid_file(&options, self.namespace.as_deref())
+                .filter(|_| !is_observed && !self.host_only)
+        };
+        self.pid
+            .clone()
+            .or_else(named)
+            .unwrap_or_else(|| PID_FILE.into())
+    }
+
     /// Returns the options, and whether they are those of `systole pair`.
     fn options(&self) -> (SavedOptions, bool) {
         let applies = |it: &SavedOptions| {
-            self.pid == Path::new(PID_FILE)
+            self.pid.as_ref().is_none_or(|it| it == Path::new(PID_FILE))
                 && self
                     .use_file
                     .as_ref()

@@ -54,6 +54,7 @@ pub(super) fn read(
                     .lvs_params
                     .insert("network_namespace", namespace);
             }
+            "instance" => host.globals.process_name = item.words.get(1).cloned(),
             "vrrp_script" => track::read_script(item, &mut host, builder)?,
             "vrrp_track_process" => track::read_track_process(item, &mut host, builder)?,
             "track_file" | "vrrp_track_file" => track::read_track_file(item, &mut host, builder)?,

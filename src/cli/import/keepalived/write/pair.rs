@@ -141,6 +141,7 @@ fn globals(host: &HostConfig) -> Config {
                     .unwrap_or(Duration::from_secs(30)),
             }),
         namespace: globals.namespace.clone(),
+        name: globals.process_name.clone(),
         ..Config::default()
     }
 }
