@@ -33,6 +33,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "pair_process::instance_names_tell_processes_apart",
         instance_names_tell_processes_apart,
     ),
+    (
+        "pair_process::is_the_first_process_of_a_container",
+        is_the_first_process_of_a_container,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -240,4 +244,37 @@ fn instance_names_tell_processes_apart() {
     );
     await_holders(&lab, &[]);
     assert_eq!(lab.holders([10, 77, 0, 101].into()), ["host1"]);
+}
+
+fn is_the_first_process_of_a_container() {
+    if !crate::has_programs(&["pgrep", "unshare"]) {
+        return;
+    }
+    let lab = lab_of(1, false);
+    let sh = |line: &str| shell(&lab, "host1", line);
+    let check = "vrrp_script orphans {\nscript \"/bin/sh -c 'sleep 0.1 & true'\"\n}\n";
+    write(&lab, "host1", check);
+    let container = format!("unshare --pid --fork --mount-proc {START}");
+    sh(&format!(
+        "(setsid {container}; echo $? > /run/status) > /run/log 2>&1 &"
+    ));
+    sh("until [ -e /run/keepalived.pid ]; do sleep 0.1; done");
+    let init = sh("pgrep -P $(pgrep -x unshare)");
+    let init = init.trim();
+    write(
+        &lab,
+        "host1",
+        &(check.to_owned() + &instance("track_script {\norphans\n}")),
+    );
+    sh(&format!("kill -HUP {init}"));
+    await_holders(&lab, &["host1"]);
+    let zombies = sh(&format!("sleep 3; pgrep -c -r Z -P {init}; true"));
+    assert!(zombies.trim().parse::<u32>().unwrap() < 2, "{zombies}");
+
+    // The guard ends with the container, so the first process removes the address.
+    sh(&format!(
+        "pkill -9 -x keepalived -P {init}; until [ -s /run/status ]; do sleep 0.1; done"
+    ));
+    assert_eq!(sh("cat /run/status"), "137\n");
+    await_holders(&lab, &[]);
 }

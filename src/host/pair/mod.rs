@@ -24,8 +24,10 @@ mod inputs;
 mod status;
 mod summary;
 
+mod init;
 mod process;
 
+pub use init::supervise;
 pub use inputs::JSON_SIGNAL;
 pub use log::{LogSettings, log};
 pub use process::{Loaded, Setup, clean_up, run};

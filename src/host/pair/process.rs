@@ -85,7 +85,10 @@ pub fn run(
 ) -> io::Result<()> {
     let dir = run_dir(&setup.pid_files[0]);
     fs::create_dir_all(dir.join(SUSPENDED)).map_err(|error| {
-        io::Error::other(format!("failed to create {}: {error}", dir.display()))
+        io::Error::other(format!(
+            "failed to create {}: {error}; make that place writable, or choose another with --pid",
+            dir.display()
+        ))
     })?;
     fs::set_permissions(&dir, fs::Permissions::from_mode(0o700))?;
     let lock = File::open(&dir)?;
@@ -400,6 +403,7 @@ impl Host {
     ) -> Response {
         match request {
             Request::Status | Request::Stop | Request::Retire => {}
+            Request::DumpJson => dump::write(dump::Dump::Json, &self.instances.running).await,
             Request::Reload => {
                 log("Reloading");
                 let loaded =

@@ -97,6 +97,8 @@ pub enum Request {
     },
     /// Use the parameters of a resource: its id, its [`DIGEST_PARAMETER`] and the others.
     Adjust(String, String, Env),
+    /// Write the JSON dump.
+    DumpJson,
     /// Resign and exit.
     Stop,
     /// Like `Stop`, but leave the virtual servers to the cluster, and the static entries in place.

@@ -107,7 +107,12 @@ fn read_pid(file: impl AsRef<Path>) -> Option<Pid> {
 
 /// Whether another process named keepalived runs with this PID file.
 pub(super) fn runs_with(file: &Path) -> bool {
-    read_pid(file).is_some_and(|it| it != rustix::process::getpid())
+    // In a container that was restarted, the file may name this process, a thread of it, or its parent.
+    let is_own = |it: Pid| {
+        let is_parent = it.is_init() && rustix::process::getppid() == Some(it);
+        is_parent || Path::new(&format!("/proc/self/task/{}", it.as_raw_nonzero())).exists()
+    };
+    read_pid(file).is_some_and(|it| !is_own(it))
 }
 
 /// Whether the process is a keepalived that has not exited. A stale PID file may name any process.

@@ -190,12 +190,24 @@ impl KeepalivedArgs {
         if self.reload {
             return reload(&dir).map_err(failed);
         }
-        if self.dont_fork && !self.load_only {
+        let is_init = rustix::process::getpid().is_init() && !self.clean_up && !self.load_only;
+        if (self.dont_fork || is_init) && !self.load_only {
             LogSettings {
                 facility: (!self.no_syslog).then_some(self.log_facility),
                 console: self.log_console,
             }
             .install();
+        }
+        if is_init {
+            return self.run_as_init(&pid_file);
+        }
+        let is_running = pair_control::is_running(&dir) || super::keepalived::runs_with(&pid_file);
+        if self.clean_up {
+            return if is_running {
+                Ok(())
+            } else {
+                self.clean_up(&pid_file)
+            };
         }
         if self.others.unsupported {
             log(
@@ -210,7 +222,7 @@ impl KeepalivedArgs {
             return Ok(());
         }
         let file = std::path::absolute(self.options().0.file).map_err(|it| failed(it.into()))?;
-        if pair_control::is_running(&dir) || super::keepalived::runs_with(&pid_file) {
+        if is_running {
             return Err(match std::fs::read_link(dir.join(FILE_LINK)) {
                 Ok(running) if running == file => (0, "daemon is already running".to_owned()),
                 _ => (
@@ -223,26 +235,52 @@ impl KeepalivedArgs {
                 ),
             });
         }
-        if !self.dont_fork && !self.clean_up {
+        if !self.dont_fork {
             return block_on(pair_control::spawn(&dir, words, None))
                 .map_err(failed)?
                 .map_err(|why| (1, why));
         }
+        let setup = self.setup(&pid_file, file);
+        pair::run(&setup, first, &mut || self.load(&mut known)).map_err(|it| failed(it.into()))
+    }
+
+    fn setup(&self, pid_file: &Path, file: PathBuf) -> Setup {
         let paths = Paths::from_env();
-        let setup = Setup {
+        Setup {
             file,
-            pid_files: [&pid_file]
+            pid_files: [pid_file.to_owned()]
                 .into_iter()
-                .chain(&self.vrrp_pid)
-                .cloned()
+                .chain(self.vrrp_pid.clone())
                 .collect(),
             agent_state: paths.agent_state(),
             data: paths.data,
-        };
-        if self.clean_up {
-            return pair::clean_up(&setup, &first.config).map_err(|it| failed(it.into()));
         }
-        pair::run(&setup, first, &mut || self.load(&mut known)).map_err(|it| failed(it.into()))
+    }
+
+    /// Does the work of the unit in a container.
+    fn run_as_init(&self, pid_file: &Path) -> Result<(), (u8, String)> {
+        let status =
+            block_on(pair::supervise(&run_dir(pid_file))).map_err(|it| (1, describe(&it)))?;
+        let status =
+            status.map_err(|error| (1, format!("failed to start the pair process: {error}")))?;
+        if status == 0 {
+            return Ok(());
+        }
+        // Lower statuses are those of a start that has failed, and has left nothing.
+        if status > EXIT_NO_FILE {
+            self.clean_up(pid_file)?;
+        }
+        Err((
+            status,
+            format!("the pair process has ended with status {status}"),
+        ))
+    }
+
+    /// Removes what a killed process has left. Its addresses go even if the file is unreadable.
+    fn clean_up(&self, pid_file: &Path) -> Result<(), (u8, String)> {
+        let config = self.load(&mut None).map(|it| it.config).unwrap_or_default();
+        pair::clean_up(&self.setup(pid_file, PathBuf::new()), &config)
+            .map_err(|it| (1, it.to_string()))
     }
 
     /// Returns the PID file, which identifies the process. A daemon looks only for the default one.
