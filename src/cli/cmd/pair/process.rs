@@ -24,6 +24,7 @@ const EXIT_NO_FILE: u8 = 6;
 #[command(
     name = "keepalived",
     args_override_self = true,
+    infer_long_args = true,
     after_help = "Examples:\n  systole keepalived --config-test\n  systole keepalived --dont-fork --log-console"
 )]
 pub struct KeepalivedArgs {
@@ -57,6 +58,15 @@ pub struct KeepalivedArgs {
     /// Do not log to syslog
     #[arg(short = 'G', long)]
     no_syslog: bool,
+    /// Also append the log to this file
+    #[arg(short = 'g', long, value_name = "FILE", num_args = 0..=1, require_equals = true, default_missing_value = "/tmp/keepalived.log")]
+    log_file: Option<PathBuf>,
+    /// The mask for the files that the process and its scripts create
+    #[arg(short = 'u', long, value_name = "MASK", value_parser = parse_umask)]
+    umask: Option<u32>,
+    /// Fail if an included file is missing
+    #[arg(short = 'e', long)]
+    all_config: bool,
     /// The syslog facility: 0 to 7, local0 to local7, user or daemon
     #[arg(short = 'S', long, value_name = "FACILITY", default_value = "daemon", value_parser = parse_facility)]
     log_facility: u8,
@@ -71,7 +81,7 @@ pub struct KeepalivedArgs {
     #[arg(short = 's', long, value_name = "NAME")]
     namespace: Option<String>,
     /// Print the number of a signal
-    #[arg(long, value_name = "NAME", value_parser = ["STOP", "RELOAD", "DATA", "STATS", "JSON"])]
+    #[arg(long, value_name = "NAME", value_parser = ["STOP", "RELOAD", "DATA", "STATS", "STATS_CLEAR", "JSON"])]
     signum: Option<String>,
     /// Print the version
     #[arg(short = 'v', long)]
@@ -96,7 +106,7 @@ pub struct KeepalivedArgs {
 #[derive(Debug, Args)]
 struct OtherOptions {
     #[arg(short = 'D', long = "log-detail", hide = true, short_aliases = ['d', 'R', 'X', 'B', 'm', 'a'])]
-    #[arg(aliases = ["dump-conf", "dont-respawn", "release-vips", "no_bfd", "core-dump", "address-monitoring", "all"])]
+    #[arg(aliases = ["dump-conf", "dont-respawn", "release-vips", "no_bfd", "core-dump", "address-monitoring", "all", "flush-log-file"])]
     needless: bool,
     #[arg(
         short = 'c',
@@ -106,6 +116,10 @@ struct OtherOptions {
         alias = "bfd_pid"
     )]
     pid_file: Option<String>,
+    #[arg(short = 'A', long, hide = true)]
+    snmp_agent_socket: Option<String>,
+    #[arg(short = 'M', long, hide = true, num_args = 0..=1, require_equals = true)]
+    core_dump_pattern: Option<Option<String>>,
     #[arg(short = 'x', long = "snmp", hide = true, short_aliases = ['V', 'I'], aliases = ["dont-release-vrrp", "dont-release-ipvs"])]
     unsupported: bool,
 }
@@ -119,6 +133,28 @@ fn parse_facility(text: &str) -> Result<u8, &'static str> {
     }
 }
 
+fn parse_umask(text: &str) -> Result<u32, &'static str> {
+    let mask = match text.strip_prefix("0x") {
+        Some(digits) => u32::from_str_radix(digits, 16),
+        None => u32::from_str_radix(text, if text.starts_with('0') { 8 } else { 10 }),
+    };
+    mask.ok()
+        .filter(|it| *it <= 0o777)
+        .ok_or("use a number such as 027")
+}
+
+/// Rewrites `-tFILE` as `-t=FILE`, which is how clap takes an optional value.
+fn mark_optional_value(word: &str) -> String {
+    match word.split_at_checked(2) {
+        Some((option @ ("-t" | "-g" | "-M"), value))
+            if value.contains(['/', '.', '%']) && !value.starts_with('=') =>
+        {
+            format!("{option}={value}")
+        }
+        _ => word.to_owned(),
+    }
+}
+
 /// Runs the command and returns its exit status, if the binary was invoked as it.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let is_program = Path::new(args.first()?).ends_with("keepalived");
@@ -128,7 +164,7 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         args.get(1..)
             .filter(|it| it.first().is_some_and(|it| it == "keepalived"))?
     };
-    let mut args = KeepalivedArgs::parse_from(words);
+    let mut args = KeepalivedArgs::parse_from(words.iter().map(|it| mark_optional_value(it)));
     // On a cluster node, the instances of the original file would compete with the cluster.
     let own = Paths::from_env().agent_state().join("keepalived.conf");
     if own.exists() && args.config_test.is_none() && args.use_file.is_none() {
@@ -167,9 +203,15 @@ impl KeepalivedArgs {
             ));
         }
         if let Some(name) = &self.signum {
-            let known = [("STOP", 15), ("RELOAD", 1), ("DATA", 10), ("STATS", 12)]
-                .into_iter()
-                .find(|it| it.0 == name);
+            let known = [
+                ("STOP", 15),
+                ("RELOAD", 1),
+                ("DATA", 10),
+                ("STATS", 12),
+                ("STATS_CLEAR", 12),
+            ]
+            .into_iter()
+            .find(|it| it.0 == name);
             return writeln!(
                 std::io::stdout(),
                 "{}",
@@ -195,8 +237,12 @@ impl KeepalivedArgs {
             LogSettings {
                 facility: (!self.no_syslog).then_some(self.log_facility),
                 console: self.log_console,
+                file: self.log_file.clone(),
             }
             .install();
+        }
+        if let Some(mask) = self.umask {
+            rustix::process::umask(rustix::fs::Mode::from_raw_mode(mask));
         }
         if is_init {
             return self.run_as_init(&pid_file);
@@ -341,6 +387,11 @@ impl KeepalivedArgs {
                 .filter(|it| !is_empty(it))
                 .ok_or_else(|| describe(&failure))
         })?;
+        if let Some(note) = imported.notes.iter().find(|it| {
+            self.all_config && it.what.starts_with("include ") && it.verdict.is_mistake()
+        }) {
+            return Err(note.to_string());
+        }
         let is_new = |key| {
             known.as_ref().is_some_and(|it| !it.contains(&key)) && !options.accepted.contains(&key)
         };
@@ -394,4 +445,24 @@ fn read(options: &SavedOptions) -> Result<ImportResult, Failure> {
 
 fn is_empty(imported: &ImportResult) -> bool {
     imported.pair.instances.is_empty() && imported.pair.servers.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accepts_the_options_of_keepalived() {
+        for line in [
+            "-P -C -B --all -l -D -S 3 -G -X -V -I -R -n -d -a -x -m -e -M -g",
+            "-u 027 -A tcp:localhost:705 -M/var/core.%p -t/tmp/log -c /c -b /b -r /r -p /p",
+            "--umask=0x1f --all-config --snmp-agent-socket=/s --core-dump-pattern --core-dump",
+            "--dont-f --log-con --use-f=/f --log-det --release --log-file=/l --flush-log-file",
+        ] {
+            let words = ["keepalived"].into_iter().chain(line.split(' '));
+            let parsed = KeepalivedArgs::try_parse_from(words.map(mark_optional_value));
+            parsed.unwrap_or_else(|error| panic!("{line}: {error}"));
+        }
+        assert_eq!(parse_umask("027"), Ok(0o27));
+    }
 }
