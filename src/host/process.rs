@@ -473,6 +473,34 @@ fn spawn_in_own_group(program: &Path, args: &[&OsStr], silent: bool) -> io::Resu
     reap_in_background(child).map(|()| pid)
 }
 
+/// The standard output and input of a child, as one stream.
+pub(crate) type Pipes = tokio::io::Join<tokio::process::ChildStdout, tokio::process::ChildStdin>;
+
+/// Starts a program to talk to. It is killed when the child is dropped.
+pub(crate) fn open_pipes(program: &str, args: &[&str]) -> io::Result<(Child, Pipes)> {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "only this module spawns processes"
+    )]
+    let mut command = tokio::process::Command::new(program);
+    command
+        .args(args)
+        .env_clear()
+        .env("PATH", script::search_path())
+        .kill_on_drop(true);
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()?;
+    let (output, input) = child
+        .stdout
+        .take()
+        .zip(child.stdin.take())
+        .expect("both are pipes");
+    Ok((child, tokio::io::join(output, input)))
+}
+
 /// Raises the limit of open files from the usual 1,024. Children inherit it, so it stays moderate:
 /// some programs close every possible descriptor when they start.
 pub fn raise_descriptor_limit() {

@@ -51,15 +51,29 @@ async fn check_url(
     let Some(tls_options) = &check.tls else {
         return exchange(target, check.version, url, stream).await;
     };
-    let name = match &url.host {
-        Some(host) if tls_options.sni => ServerName::try_from(host.clone())
+    let sni = url.host.as_deref().filter(|_| tls_options.sni);
+    let name = match sni {
+        Some(host) => ServerName::try_from(host.to_owned())
             .map_err(|_| format!("'{host}' is not a valid TLS server name"))?,
         // An IP address is never sent as SNI.
-        _ => ServerName::from(target.address.ip()),
+        None => ServerName::from(target.address.ip()),
     };
     let connector = TlsConnector::from(tls::build_client_config(tls_options).await?);
-    let stream = with_timeout(target, "TLS", connector.connect(name, stream)).await?;
-    exchange(target, check.version, url, stream).await
+    let handshake = async {
+        match connector.connect(name, stream).await {
+            Err(error) if !tls::is_incompatible(&error) => Err(error),
+            result => Ok(result),
+        }
+    };
+    match with_timeout(target, "TLS", handshake).await? {
+        Ok(stream) => exchange(target, check.version, url, stream).await,
+        Err(refusal) => {
+            let second = tls::connect_with_openssl(target, tls_options, sni);
+            let (_child, stream) = second.map_err(|why| format!("TLS: {refusal}; {why}"))?;
+            let result = exchange(target, check.version, url, stream).await;
+            result.map_err(|why| format!("TLS: {refusal}; with openssl: {why}"))
+        }
+    }
 }
 
 async fn exchange<S>(

@@ -291,3 +291,45 @@ async fn hung_check_does_not_block_others() {
     );
     assert!(!slow.is_finished() || crate::clock::Mono::now().since(begin) >= 1000);
 }
+
+#[tokio::test]
+async fn ssl_check_accepts_what_openssl_accepts() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().to_str().unwrap();
+    let shell = |line: String| {
+        crate::process::open_pipes("sh", &["-c", &format!("cd {path}; {line}")]).unwrap()
+    };
+    let (mut setup, _pipes) = shell(
+        "new='openssl req -nodes -subj /CN=web'
+         $new -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-521 -keyout p521.key -out p521.pem &&
+         $new -newkey rsa:2048 -keyout v1.key -out v1.csr &&
+         openssl x509 -req -in v1.csr -signkey v1.key -out v1.pem"
+            .into(),
+    );
+    assert!(
+        setup.wait().await.unwrap().success(),
+        "this test needs openssl"
+    );
+    for (key, options) in [
+        ("v1", ""),
+        ("p521", ""),
+        ("p521", "-tls1_2"),
+        ("v1", "-tls1_2 -cipher ECDHE-RSA-AES256-SHA384"),
+        ("v1", "-tls1_2 -cipher AES256-GCM-SHA384"),
+    ] {
+        let at = closed_port().await;
+        let _server = shell(format!(
+            "exec openssl s_server -quiet -www -accept {at} -cert {key}.pem -key {key}.key {options}"
+        ));
+        let listens = async {
+            while tokio::net::TcpStream::connect(at).await.is_err() {
+                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(std::time::Duration::from_secs(30), listens)
+            .await
+            .unwrap();
+        let result = run_check(at, "SSL_GET { connect_timeout 20; url { } }").await;
+        std::assert_matches!(result, CheckResult::Good(_), "{key} {options}");
+    }
+}

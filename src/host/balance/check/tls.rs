@@ -2,23 +2,24 @@
 //! tests that the service responds, and real servers rarely have a certificate for their own
 //! address. A client certificate is presented if configured.
 
+use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 
+use tokio::process::Child;
 use tokio_rustls::rustls::client::WantsClientCert;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
-use tokio_rustls::rustls::crypto::{
-    CryptoProvider, verify_tls12_signature, verify_tls13_signature,
-};
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{
-    ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, SignatureScheme,
+    AlertDescription, ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, SignatureScheme,
 };
 
 use super::timeout::{CheckError, os_error_text};
-use crate::balance::config::{ClientIdentity, TlsOptions};
+use crate::balance::config::{CheckTarget, ClientIdentity, TlsOptions};
+use crate::process::{self, Pipes};
 
 /// Builds the TLS client configuration. Files are read each time, so a renewed certificate applies
 /// immediately.
@@ -50,18 +51,17 @@ static ANONYMOUS_CONFIG: LazyLock<Arc<ClientConfig>> =
     LazyLock::new(|| Arc::new(builder().with_no_client_auth()));
 
 fn builder() -> ConfigBuilder<ClientConfig, WantsClientCert> {
-    let provider = crate::crypto::crypto_provider();
-    let verifier = Arc::new(AcceptAnyCertificate(Arc::clone(&provider)));
-    ClientConfig::builder_with_provider(provider)
+    ClientConfig::builder_with_provider(crate::crypto::crypto_provider())
         .with_safe_default_protocol_versions()
         .expect("ring supports TLS 1.2 and 1.3")
         .dangerous()
-        .with_custom_certificate_verifier(verifier)
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate))
 }
 
-/// Accepts any certificate, provided that the server holds its private key.
+/// Accepts any certificate and any signature. A signature by an unverified key proves nothing, and
+/// checking it would reject X.509 version 1 and the keys that `ring` lacks.
 #[derive(Debug)]
-struct AcceptAnyCertificate(Arc<CryptoProvider>);
+struct AcceptAnyCertificate;
 
 impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
@@ -77,33 +77,72 @@ impl ServerCertVerifier for AcceptAnyCertificate {
 
     fn verify_tls12_signature(
         &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
+        _message: &[u8],
+        _cert: &CertificateDer<'_>,
+        _signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(
-            message,
-            cert,
-            signature,
-            &self.0.signature_verification_algorithms,
-        )
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn verify_tls13_signature(
         &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
+        _message: &[u8],
+        _cert: &CertificateDer<'_>,
+        _signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(
-            message,
-            cert,
-            signature,
-            &self.0.signature_verification_algorithms,
-        )
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
+        let mut schemes = crate::crypto::crypto_provider()
+            .signature_verification_algorithms
+            .supported_schemes();
+        schemes.extend([
+            SignatureScheme::ECDSA_NISTP521_SHA512,
+            SignatureScheme::ED448,
+        ]);
+        schemes
     }
+}
+
+/// Whether a handshake has failed because the server has none of our versions, ciphers or curves.
+pub(super) fn is_incompatible(error: &io::Error) -> bool {
+    use AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
+    matches!(
+        error.get_ref().and_then(|it| it.downcast_ref()),
+        Some(
+            Error::AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion)
+                | Error::PeerIncompatible(_)
+        )
+    )
+}
+
+/// Connects through the host's `openssl`, which has what rustls leaves out, such as CBC and the RSA
+/// key exchange. The connection ends with the child.
+pub(super) fn connect_with_openssl(
+    target: &CheckTarget,
+    tls: &TlsOptions,
+    name: Option<&str>,
+) -> Result<(Child, Pipes), CheckError> {
+    if target.interface.is_some() || target.mark.is_some() {
+        return Err("openssl cannot be tried with bind_if or fwmark".into());
+    }
+    let to = target.address.to_string();
+    let from = target
+        .from
+        .map(|it| SocketAddr::new(it, target.from_port).to_string());
+    let mut args = vec!["s_client", "-quiet", "-connect", &to];
+    args.extend(name.map_or(vec!["-noservername"], |it| vec!["-servername", it]));
+    args.extend(from.iter().flat_map(|it| ["-bind", it]));
+    args.extend(
+        tls.identity
+            .iter()
+            .flat_map(|it| ["-cert", &it.certificate, "-key", &it.key]),
+    );
+    process::open_pipes("openssl", &args).map_err(|error| {
+        format!(
+            "failed to run openssl for older ciphers: {}",
+            os_error_text(&error)
+        )
+    })
 }
