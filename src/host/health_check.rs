@@ -123,6 +123,7 @@ fn parse_url(text: &str) -> Option<CheckKind> {
     let http = HttpCheck {
         tls: (scheme == "https").then_some(TlsOptions {
             sni: false,
+            name: None,
             identity: None,
         }),
         version: HttpVersion::V11,

@@ -51,7 +51,8 @@ async fn check_url(
     let Some(tls_options) = &check.tls else {
         return exchange(target, check.version, url, stream).await;
     };
-    let sni = url.host.as_deref().filter(|_| tls_options.sni);
+    let host = url.host.as_deref().filter(|_| tls_options.sni);
+    let sni = tls_options.name.as_deref().or(host);
     let name = match sni {
         Some(host) => ServerName::try_from(host.to_owned())
             .map_err(|_| format!("'{host}' is not a valid TLS server name"))?,

@@ -333,3 +333,15 @@ async fn ssl_check_accepts_what_openssl_accepts() {
         std::assert_matches!(result, CheckResult::Good(_), "{key} {options}");
     }
 }
+
+#[tokio::test]
+async fn ssl_check_sends_sni_name() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let check = "SSL_GET { sni_name tls.example; tls_compliant; url { virtualhost www.example; tls_compliant } }";
+    let (_, hello) = tokio::join!(run_check(listener.local_addr().unwrap(), check), async {
+        let (mut stream, mut hello) = (listener.accept().await.unwrap().0, [0; 4096]);
+        let length = stream.read(&mut hello).await.unwrap();
+        String::from_utf8_lossy(&hello[..length]).into_owned()
+    });
+    assert!(hello.contains("tls.example") && !hello.contains("www.example"));
+}

@@ -266,6 +266,7 @@ fn parse_http_check(
     let mut http = HttpCheck {
         tls: tls.then_some(TlsOptions {
             sni: false,
+            name: None,
             identity: None,
         }),
         version: HttpVersion::V10,
@@ -290,12 +291,23 @@ fn parse_http_check(
             }
             ("fast_recovery", _) => http.fast_recovery = values::parse_bool(line)?,
             ("enable_sni", Some(tls)) => tls.sni = values::parse_bool(line)?,
+            ("sni_name", Some(tls)) => {
+                tls.name = Some(values::single_argument(line, "www.example.com")?.to_owned())
+            }
+            // It only asks for a TLS alert at the end of each check.
+            ("tls_compliant", Some(_)) => {}
             ("url", _) => http.urls.push(parse_url(line, common)?),
             _ => {
                 return Err(unknown_check_keyword(
                     line,
                     &item.words[0],
-                    &["url", "http_protocol", "fast_recovery", "enable_sni"],
+                    &[
+                        "url",
+                        "http_protocol",
+                        "fast_recovery",
+                        "enable_sni",
+                        "sni_name",
+                    ],
                 ));
             }
         }
@@ -331,7 +343,7 @@ fn parse_url(item: &Item, common: &CommonOptions) -> ParseResult<UrlCheck> {
             "regex_max_offset" => to = Some(values::parse_number(line, "1000")?),
             // Accepted and ignored: it sizes PCRE's JIT stack, which this regex engine does not
             // have.
-            "regex_stack" => {}
+            "regex_stack" | "tls_compliant" => {}
             _ => return Err(values::unknown_keyword(line, "url", URL_KEYWORDS)),
         }
     }

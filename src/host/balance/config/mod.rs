@@ -247,6 +247,8 @@ pub struct HttpCheck {
 pub struct TlsOptions {
     /// Whether to send the server name (SNI).
     pub sni: bool,
+    /// The server name to send, if it is not the `virtualhost`.
+    pub name: Option<String>,
     /// Client certificate, for servers that request one.
     pub identity: Option<ClientIdentity>,
 }
