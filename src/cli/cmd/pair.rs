@@ -5,6 +5,7 @@
 //! interfaces, which would undo the work of its successor. The other host serves meanwhile.
 
 mod file;
+mod genhash;
 mod keepalived;
 mod process;
 mod template;

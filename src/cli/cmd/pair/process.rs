@@ -8,6 +8,7 @@ use systole_host::pair::{self, JSON_SIGNAL, Loaded, LogSettings, Setup, log};
 use systole_host::pair_control::{self, FILE_LINK, PID_FILE, SavedOptions, run_dir};
 
 use super::file::{self, DEFAULT_FILE};
+use super::genhash::GenhashArgs;
 use super::{block_on, reload};
 use crate::cmd::import::hostname;
 use crate::failure::Failure;
@@ -25,7 +26,7 @@ const EXIT_NO_FILE: u8 = 6;
     name = "keepalived",
     args_override_self = true,
     infer_long_args = true,
-    after_help = "Examples:\n  systole keepalived --config-test\n  systole keepalived --dont-fork --log-console"
+    after_help = "Examples:\n  systole keepalived --config-test\n  systole keepalived --dont-fork --log-console\n  systole keepalived --genhash -s 192.0.2.7 -p 80 -u /     print the digest of a page"
 )]
 pub struct KeepalivedArgs {
     /// The configuration. Default: that of `systole pair`, or /etc/keepalived/keepalived.conf
@@ -164,6 +165,18 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         args.get(1..)
             .filter(|it| it.first().is_some_and(|it| it == "keepalived"))?
     };
+    if words
+        .get(1)
+        .is_some_and(|it| it == "--genhash" || it == "-T")
+    {
+        let result = GenhashArgs::parse_from(&words[2..]).run();
+        return Some(
+            result
+                .inspect_err(|why| drop(writeln!(std::io::stderr(), "{why}")))
+                .is_err()
+                .into(),
+        );
+    }
     let mut args = KeepalivedArgs::parse_from(words.iter().map(|it| mark_optional_value(it)));
     // On a cluster node, the instances of the original file would compete with the cluster.
     let own = Paths::from_env().agent_state().join("keepalived.conf");

@@ -34,19 +34,33 @@ pub(super) async fn run_check(
     };
     for url in urls {
         let limit = Duration::from_millis(target.timeout_ms) * TOTAL_TIMEOUT_FACTOR;
-        let result = tokio::time::timeout(limit, check_url(target, check, url)).await;
+        let result = tokio::time::timeout(limit, fetch(target, check, url)).await;
         result
             .unwrap_or_else(|_| Err("response did not complete in time".into()))
+            .and_then(|body| verify_body(url, &body))
             .map_err(|error| format!("{}: {error}", url.path))?;
     }
     Ok(())
 }
 
-async fn check_url(
+/// Returns the value for the `digest` of the check's first URL.
+///
+/// # Errors
+/// Says why the page could not be fetched.
+pub async fn page_digest(target: &CheckTarget, check: &HttpCheck) -> Result<String, String> {
+    let url = UrlCheck {
+        digest: Some([0; 16]),
+        ..check.urls[0].clone()
+    };
+    Ok(hex::encode(Md5::digest(fetch(target, check, &url).await?)))
+}
+
+/// Checks the status, and returns the body if the check needs it.
+async fn fetch(
     target: &CheckTarget,
     check: &HttpCheck,
     url: &UrlCheck,
-) -> Result<(), CheckError> {
+) -> Result<Vec<u8>, CheckError> {
     let stream = socket::connect(target).await?;
     let Some(tls_options) = &check.tls else {
         return exchange(target, check.version, url, stream).await;
@@ -82,7 +96,7 @@ async fn exchange<S>(
     version: HttpVersion,
     url: &UrlCheck,
     stream: S,
-) -> Result<(), CheckError>
+) -> Result<Vec<u8>, CheckError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -99,7 +113,7 @@ where
             pending.await.map_err(to_io_error)
         })
         .await?;
-        verify_response(target, url, &mut response).await
+        read_response(target, url, &mut response).await
     };
     tokio::pin!(round_trip, connection);
     tokio::select! {
@@ -144,11 +158,11 @@ fn build_request(
         .map_err(|e| e.to_string())
 }
 
-async fn verify_response(
+async fn read_response(
     target: &CheckTarget,
     url: &UrlCheck,
     response: &mut Response<Incoming>,
-) -> Result<(), CheckError> {
+) -> Result<Vec<u8>, CheckError> {
     let status = response.status().as_u16();
     if !url
         .statuses
@@ -158,7 +172,7 @@ async fn verify_response(
         return Err(format!("status {status}"));
     }
     if url.digest.is_none() && url.pattern.is_none() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let mut body = Vec::new();
     loop {
@@ -173,8 +187,12 @@ async fn verify_response(
             return Err(format!("response body exceeds {} MB", MAX_BODY_BYTES >> 20));
         }
     }
+    Ok(body)
+}
+
+fn verify_body(url: &UrlCheck, body: &[u8]) -> Result<(), CheckError> {
     if let Some(digest) = url.digest {
-        let found = Md5::digest(&body);
+        let found = Md5::digest(body);
         if found[..] != digest {
             return Err(format!("unexpected MD5 digest {}", hex::encode(found)));
         }
@@ -183,7 +201,7 @@ async fn verify_response(
         return Ok(());
     };
     let found = (pattern.from <= body.len())
-        .then(|| pattern.regex.find_at(&body, pattern.from))
+        .then(|| pattern.regex.find_at(body, pattern.from))
         .flatten()
         .is_some_and(|found| pattern.to.is_none_or(|to| found.start() <= to));
     match (found, pattern.absent) {

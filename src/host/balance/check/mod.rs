@@ -18,6 +18,8 @@ mod timeout;
 mod tls;
 mod udp;
 
+#[doc(hidden)]
+pub use http::page_digest;
 use timeout::CheckError;
 
 use super::config::{CheckKind, HttpCheck};
