@@ -37,6 +37,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "pair_process::is_the_first_process_of_a_container",
         is_the_first_process_of_a_container,
     ),
+    (
+        "pair_process::addresses_have_their_options",
+        addresses_have_their_options,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -277,4 +281,40 @@ fn is_the_first_process_of_a_container() {
     ));
     assert_eq!(sh("cat /run/status"), "137\n");
     await_holders(&lab, &[]);
+}
+
+/// The expected lines are those of keepalived 2.2.7 and 2.3.3.
+fn addresses_have_their_options() {
+    let lab = lab_of(1, false);
+    let cases = [
+        ("10.5.0.1/24 label foo", "10.5.0.1/24 scope global foo"),
+        (
+            "10.6.0.1/24 dev lo label eth0:2 scope link",
+            "10.6.0.1/24 scope link eth0:2",
+        ),
+        (
+            "10.7.0.1/24 brd +",
+            "10.7.0.1/24 brd 10.7.0.255 scope global eth0",
+        ),
+        (
+            "10.8.0.1 peer 10.3.0.2 scope host",
+            "10.8.0.1 peer 10.3.0.2/32 scope host eth0",
+        ),
+    ];
+    let lines = cases.map(|it| it.0).join("\n");
+    start(
+        &lab,
+        "host1",
+        &instance(&format!("virtual_ipaddress_excluded {{\n{lines}\n}}")),
+    );
+    shell(&lab, "host1", &format!("{START} --config-test"));
+    let count = || {
+        let found = shell(&lab, "host1", "ip -4 address");
+        cases.iter().filter(|it| found.contains(it.1)).count()
+    };
+    until_within("all addresses", Duration::from_secs(15), || {
+        count() == cases.len()
+    });
+    shell(&lab, "host1", "kill $(cat /run/keepalived.pid)");
+    until_within("their removal", Duration::from_secs(15), || count() == 0);
 }

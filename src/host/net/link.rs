@@ -171,7 +171,7 @@ impl RouteNetlink {
         }
     }
 
-    fn address_message(&self, link: u32, ip: IpAddr, prefix: u8) -> AddressMessage {
+    pub(crate) fn address_message(&self, link: u32, ip: IpAddr, prefix: u8) -> AddressMessage {
         let mut message = self
             .handle
             .address()
@@ -185,7 +185,7 @@ impl RouteNetlink {
     }
 }
 
-pub(super) fn fill_address_message(message: &mut AddressMessage, new: &NewAddress) {
+pub(crate) fn fill_address_message(message: &mut AddressMessage, new: &NewAddress) {
     let attributes = &mut message.attributes;
     attributes.retain(|a| !matches!(a, AddressAttribute::Broadcast(_)));
     attributes.extend(new.broadcast.map(AddressAttribute::Broadcast));
@@ -303,14 +303,14 @@ fn parse_route(message: &RouteMessage) -> Option<RouteInfo> {
     })
 }
 
-pub(super) fn errno(error: &rtnetlink::Error) -> i32 {
+pub(crate) fn errno(error: &rtnetlink::Error) -> i32 {
     match error {
         rtnetlink::Error::NetlinkError(message) => message.raw_code().abs(),
         _ => 0,
     }
 }
 
-pub(super) fn link_error(what: String, error: &rtnetlink::Error) -> LinkError {
+pub(crate) fn link_error(what: String, error: &rtnetlink::Error) -> LinkError {
     match errno(error) {
         EPERM => LinkError::Permission { what },
         _ => LinkError::Refused {

@@ -1,10 +1,14 @@
 //! Adds and removes the addresses of a speaker. They are permanent; `guard` bounds them.
 
+use netlink_packet_route::address::{AddressAttribute, AddressMessage};
+use nix::libc::{EADDRNOTAVAIL, EEXIST, ENODEV};
 use rtnetlink::Handle;
 
 use super::param::VirtualAddress;
-use crate::net::link::{LinkError, RouteNetlink, promotes_secondaries};
-use crate::net::{AddressInfo, NetworkChange, NetworkSnapshot, NewAddress};
+use crate::net::link::{
+    LinkError, RouteNetlink, errno, fill_address_message, link_error, promotes_secondaries,
+};
+use crate::net::{AddressInfo, NetworkSnapshot, NewAddress};
 
 /// Netlink handle for managing a speaker's addresses.
 pub(super) struct AddressManager {
@@ -65,11 +69,16 @@ impl AddressManager {
             nodad: true,
             noprefixroute: address.noprefixroute,
         };
-        let result = match replaces {
-            true => self.netlink.set_address(&new_address).await,
-            false => self.netlink.apply(&NetworkChange::Add(new_address)).await,
-        };
-        result.map_err(|e| e.to_string())
+        let mut add = self.handle.address().add(link, ip, prefix);
+        fill_address_message(add.message_mut(), &new_address);
+        add.message_mut().header.scope = address.scope.into();
+        set_peer(add.message_mut(), address);
+        match if replaces { add.replace() } else { add }.execute().await {
+            Err(e) if errno(&e) == EEXIST => Ok(()),
+            result => {
+                result.map_err(|e| link_error(format!("set address {ip}/{prefix}"), &e).to_string())
+            }
+        }
     }
 
     /// Removes an address. Succeeds if it is already absent.
@@ -82,9 +91,28 @@ impl AddressManager {
         address: &VirtualAddress,
     ) -> Result<(), LinkError> {
         let VirtualAddress { ip, prefix, .. } = *address;
-        self.netlink
-            .apply(&NetworkChange::Remove { link, ip, prefix })
-            .await
+        let mut message = self.netlink.address_message(link, ip, prefix);
+        set_peer(&mut message, address);
+        match self.handle.address().del(message).execute().await {
+            Err(e) if [EADDRNOTAVAIL, ENODEV].contains(&errno(&e)) => Ok(()),
+            result => result.map_err(|e| link_error(format!("remove address {ip}/{prefix}"), &e)),
+        }
+    }
+}
+
+/// With a peer, the attribute `Address` is the peer's, and `Local` ours.
+fn set_peer(message: &mut AddressMessage, address: &VirtualAddress) {
+    if let Some(peer) = address.peer {
+        message.attributes.retain(|it| {
+            !matches!(
+                it,
+                AddressAttribute::Local(_) | AddressAttribute::Address(_)
+            )
+        });
+        message.attributes.extend([
+            AddressAttribute::Local(address.ip),
+            AddressAttribute::Address(peer),
+        ]);
     }
 }
 

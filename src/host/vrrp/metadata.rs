@@ -134,7 +134,8 @@ const PARAMETERS: &[Parameter] = &[
         "The virtual addresses, for example '192.0.2.100/24, 192.0.2.101/24 dev eth1 label \
          eth1:a'. All speakers must list the same addresses, in any order. Use IPv4 or IPv6, not \
          both. A link failure on an interface given with dev puts the speaker in the fault state, \
-         unless the address has no_track.",
+         unless the address has no_track. brd, peer, scope, preferred_lft and noprefixroute are those \
+         of ip address.",
     ).reloadable(),
     parameter(
         "excluded",

@@ -41,6 +41,7 @@ use crate::ocf;
 
 pub(crate) use agent::monitor;
 pub(crate) use guard::revoke_all;
+pub use param::parse_scope;
 
 /// Runs the agent and returns its exit status, if the binary was invoked as this agent.
 pub fn called_as(args: &[String]) -> Option<u8> {

@@ -25,6 +25,10 @@ pub(super) struct VirtualAddress {
     /// Whether a link failure of `dev` is a fault.
     pub(super) is_tracked: bool,
     pub(super) broadcast: Option<std::net::Ipv4Addr>,
+    /// The other end of a point-to-point address.
+    pub(super) peer: Option<IpAddr>,
+    /// The scope of an IPv4 address; 0 is global.
+    pub(super) scope: u8,
     pub(super) noprefixroute: bool,
     pub(super) preferred_s: Option<u32>,
 }
@@ -411,7 +415,9 @@ fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError
         dev: None,
         label: None,
         is_tracked: true,
-        broadcast: crate::net::broadcast_of(ip, prefix),
+        broadcast: None,
+        peer: None,
+        scope: 0,
         noprefixroute: false,
         // Like keepalived, deprecate a /128 so that it is not chosen as a source address.
         preferred_s: (prefix == 128).then_some(0),
@@ -428,6 +434,16 @@ fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError
         let value = words.next().map(str::to_owned);
         match (word, value) {
             ("dev", Some(name)) => address.dev = Some(name),
+            ("brd", Some(it)) if it == "+" => {
+                address.broadcast = crate::net::broadcast_of(ip, prefix)
+            }
+            ("scope", Some(it)) if let Some(scope) = parse_scope(&it) => address.scope = scope,
+            ("peer", Some(it))
+                if let Ok(peer) = it.parse::<IpAddr>()
+                    && peer.is_ipv4() == ip.is_ipv4() =>
+            {
+                (address.peer, address.prefix) = (Some(peer), max_prefix)
+            }
             ("brd", Some(it)) if it == "-" || it.parse::<std::net::Ipv4Addr>().is_ok() => {
                 address.broadcast = it.parse().ok()
             }
@@ -440,13 +456,26 @@ fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError
                     parameter,
                     format!(
                         "unexpected '{word}' in '{text}'; an address may be followed by `dev \
-                         NAME`, `label NAME`, `brd ADDRESS`, `preferred_lft SECONDS`, `noprefixroute` and `no_track`, and addresses are separated by commas"
+                         NAME`, `label NAME`, `brd ADDRESS`, `peer ADDRESS`, `scope NAME`, `preferred_lft SECONDS`, `noprefixroute` and `no_track`, and addresses are separated by commas"
                     ),
                 ));
             }
         }
     }
     Ok(address)
+}
+
+/// Returns the number of an address scope.
+#[doc(hidden)]
+pub fn parse_scope(text: &str) -> Option<u8> {
+    match text {
+        "global" | "universe" => Some(0),
+        "site" => Some(200),
+        "link" => Some(253),
+        "host" => Some(254),
+        "nowhere" => Some(255),
+        number => number.parse().ok(),
+    }
 }
 
 fn parse_ip(parameter: &str, text: &str) -> Result<IpAddr, OcfError> {
@@ -545,7 +574,7 @@ mod tests {
             ),
             (
                 "interface=a; vrid=1; addresses=1.2.3.4 5.6.7.8",
-                "addresses: unexpected '5.6.7.8' in '1.2.3.4 5.6.7.8'; an address may be followed by `dev NAME`, `label NAME`, `brd ADDRESS`, `preferred_lft SECONDS`, `noprefixroute` and `no_track`, and addresses are separated by commas",
+                "addresses: unexpected '5.6.7.8' in '1.2.3.4 5.6.7.8'; an address may be followed by `dev NAME`, `label NAME`, `brd ADDRESS`, `peer ADDRESS`, `scope NAME`, `preferred_lft SECONDS`, `noprefixroute` and `no_track`, and addresses are separated by commas",
             ),
             (
                 "interface=a; vrid=1; version=3; auth_pass=x",

@@ -127,8 +127,11 @@ pub(super) struct Address {
     pub(super) ip: IpAddr,
     pub(super) prefix: u8,
     pub(super) dev: Option<String>,
+    /// The whole label for a speaker; otherwise what follows the interface's name.
     pub(super) label: Option<String>,
     pub(super) broadcast: Option<String>,
+    /// `peer` and `scope` with their values, which only a speaker supports.
+    pub(super) options: String,
     pub(super) noprefixroute: bool,
     /// Whether IPv6 duplicate address detection is on (`-nodad`).
     pub(super) dad: bool,

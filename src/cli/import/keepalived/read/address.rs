@@ -50,6 +50,7 @@ pub(super) fn read_address(
         dev: None,
         label: None,
         broadcast: None,
+        options: String::new(),
         noprefixroute: false,
         dad: false,
         no_track: false,
@@ -63,7 +64,31 @@ pub(super) fn read_address(
             "label" => {
                 let label = next();
                 match label.split_once(':') {
-                    Some((_, label)) if ip.is_ipv4() => address.label = Some(label.to_owned()),
+                    _ if ip.is_ipv6() && is_mixed => {
+                        super::note_ignored(line, "an IPv6 address has no label", builder)
+                    }
+                    _ if is_mixed
+                        && (1..16).contains(&label.len())
+                        && !label.contains([',', ' ']) =>
+                    {
+                        address.label = Some(label)
+                    }
+                    _ if is_mixed => builder.note_mistake(
+                        &line.at,
+                        format!("label {label}"),
+                        "a label has 1 to 15 bytes, without commas and blanks",
+                    ),
+                    Some((nic, rest)) if ip.is_ipv4() => {
+                        let dev = line.words.iter().skip_while(|it| *it != "dev").nth(1);
+                        if let Some(dev) = dev.or(instance.nic.as_ref()).filter(|it| *it != nic) {
+                            builder.note_warning(
+                                &line.at,
+                                format!("label {label}"),
+                                format!("the label becomes {dev}:{rest}, after its interface"),
+                            );
+                        }
+                        address.label = Some(rest.to_owned());
+                    }
                     _ => builder.note_no_equivalent(
                         &line.at,
                         format!("label {label}"),
@@ -73,7 +98,7 @@ pub(super) fn read_address(
                 }
             }
             "brd" | "broadcast" => match next().as_str() {
-                "+" => {}
+                "+" if !is_mixed => {}
                 broadcast => address.broadcast = Some(broadcast.to_owned()),
             },
             "noprefixroute" => address.noprefixroute = true,
@@ -101,11 +126,32 @@ pub(super) fn read_address(
             }
             "scope" => match next().as_str() {
                 "global" => builder.note_not_needed(&line.at, "scope global", "it is the default"),
+                other if is_mixed => match systole_host::vrrp::parse_scope(other) {
+                    Some(_) => address.options += &format!(" scope {other}"),
+                    None => builder.note_mistake(
+                        &line.at,
+                        format!("scope {other}"),
+                        "use global, site, link, host or a number",
+                    ),
+                },
                 other => builder.note_no_equivalent(
                     &line.at,
                     format!("scope {other}"),
                     "the address is added with scope global; if it must not be a source address \
                      for the host's traffic, set src on the route",
+                ),
+            },
+            "peer" if is_mixed => match next() {
+                peer if peer
+                    .parse::<IpAddr>()
+                    .is_ok_and(|it| it.is_ipv4() == ip.is_ipv4()) =>
+                {
+                    address.options += &format!(" peer {peer}")
+                }
+                peer => builder.note_mistake(
+                    &line.at,
+                    format!("peer {peer}"),
+                    "write an address of the same IP version, without a prefix length",
                 ),
             },
             "peer" => {

@@ -207,7 +207,7 @@ pub(super) fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) ->
     let addresses = |excluded: bool| {
         let all = it.addresses.iter();
         let wanted = all.filter(|address| address.is_excluded == excluded);
-        let words: Vec<String> = wanted.map(|address| format_address(address, it)).collect();
+        let words: Vec<String> = wanted.map(format_address).collect();
         (!words.is_empty()).then(|| words.join(", "))
     };
     let mut params = Params::new();
@@ -272,14 +272,13 @@ fn is_strict(host: &HostConfig, it: &Instance) -> bool {
 }
 
 /// Formats an address as a speaker parameter.
-fn format_address(address: &Address, it: &Instance) -> String {
+fn format_address(address: &Address) -> String {
     let mut words = format!("{}/{}", address.ip, address.prefix);
     if let Some(dev) = &address.dev {
         words.push_str(&format!(" dev {dev}"));
     }
-    if let (Some(label), Some(nic)) = (&address.label, address.dev.as_ref().or(it.nic.as_ref())) {
-        words.push_str(&format!(" label {nic}:{label}"));
-    }
+    words.extend(address.label.iter().map(|it| format!(" label {it}")));
+    words.push_str(&address.options);
     words.extend(address.broadcast.iter().map(|it| format!(" brd {it}")));
     words.extend(
         address
