@@ -41,6 +41,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "pair_process::addresses_have_their_options",
         addresses_have_their_options,
     ),
+    (
+        "pair_process::unicast_needs_no_interface",
+        unicast_needs_no_interface,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -317,4 +321,30 @@ fn addresses_have_their_options() {
     });
     shell(&lab, "host1", "kill $(cat /run/keepalived.pid)");
     until_within("their removal", Duration::from_secs(15), || count() == 0);
+}
+
+/// Neither host sends from the address that its peer lists.
+fn unicast_needs_no_interface() {
+    let lab = lab_of(2, false);
+    let peers = "unicast_peer {\n@host1 10.77.0.202\n@host2 10.77.0.201\n}";
+    let conf = instance(peers).replace("interface eth0\n", "");
+    for (host, number) in [("host1", 201), ("host2", 202)] {
+        shell(
+            &lab,
+            host,
+            &format!("ip address add 10.77.0.{number}/24 dev eth0"),
+        );
+    }
+    start(&lab, "host1", &conf);
+    await_holders(&lab, &["host1"]);
+    start(&lab, "host2", &conf);
+    shell(
+        &lab,
+        "host2",
+        &format!("{START} --config-test && {START} --reload"),
+    );
+    std::thread::sleep(ELECTION);
+    assert_eq!(lab.address_holds("host2", VIP), []);
+    lab.crash("host1").unwrap();
+    await_holders(&lab, &["host2"]);
 }

@@ -331,7 +331,7 @@ fn check_interfaces_exist(param: &VrrpParams, snapshot: &NetworkSnapshot) -> Res
         .all_addresses()
         .filter_map(|address| address.dev.as_ref());
     for name in std::iter::once(&param.interface).chain(named) {
-        if snapshot.find_link(name).is_none() {
+        if !name.is_empty() && snapshot.find_link(name).is_none() {
             return Err(OcfError::new(
                 OcfExit::NOT_INSTALLED,
                 format!(

@@ -1,5 +1,7 @@
 //! The interfaces that a speaker depends on, and whether they are usable.
 
+use std::net::UdpSocket;
+
 use super::param::VrrpParams;
 use super::socket::source_address;
 use crate::net::{LinkInfo, NetworkSnapshot};
@@ -12,13 +14,16 @@ pub(super) fn check_links<'a>(
     param: &VrrpParams,
     snapshot: &'a NetworkSnapshot,
 ) -> Result<&'a LinkInfo, String> {
-    let untracked = snapshot
-        .find_link(&param.interface)
-        .filter(|_| !param.tracks_interface);
-    let link = untracked.map_or_else(|| check_link(&param.interface, snapshot), Ok)?;
+    let name = match param.interface.as_str() {
+        "" => &interface_to_peer(param, snapshot)
+            .ok_or("no route leads to the first peer; add one, or set interface")?,
+        name => name,
+    };
+    let untracked = snapshot.find_link(name).filter(|_| !param.tracks_interface);
+    let link = untracked.map_or_else(|| check_link(name, snapshot), Ok)?;
     for address in param.all_addresses() {
         if let Some(dev) = &address.dev
-            && *dev != param.interface
+            && dev != name
             && (address.is_tracked || snapshot.find_link(dev).is_none())
         {
             check_link(dev, snapshot)?;
@@ -39,6 +44,20 @@ fn check_link<'a>(name: &str, snapshot: &'a NetworkSnapshot) -> Result<&'a LinkI
         )),
         Some(link) => Ok(link),
     }
+}
+
+/// Returns the interface that leads to the first unicast peer.
+fn interface_to_peer(param: &VrrpParams, snapshot: &NetworkSnapshot) -> Option<String> {
+    // Connecting a UDP socket sends nothing.
+    let socket = UdpSocket::bind(if param.is_v4 { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
+    let mut peers = param
+        .peers
+        .iter()
+        .filter(|ip| snapshot.addresses.iter().all(|it| it.ip != **ip));
+    socket.connect((*peers.next()?, 9)).ok()?;
+    let own = socket.local_addr().ok()?.ip();
+    let address = snapshot.addresses.iter().find(|it| it.ip == own)?;
+    Some(snapshot.link(address.link).name.clone())
 }
 
 /// Returns the fault of an interface that has no source address for adverts.

@@ -27,8 +27,9 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Network interface",
-        "The interface that connects to the other VRRP routers and carries the addresses.",
-    ).required().reloadable(),
+        "The interface that connects to the other VRRP routers and carries the addresses. With \
+         peers, it defaults to the one that leads to the first peer.",
+    ).reloadable(),
     parameter(
         "vrid",
         "integer",

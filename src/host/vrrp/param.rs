@@ -47,6 +47,7 @@ pub(super) struct GarpSettings {
 /// Parsed parameters of the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct VrrpParams {
+    /// Empty until a unicast speaker has found the interface that leads to its peers.
     pub(super) interface: String,
     pub(super) vrid: u8,
     pub(super) is_v4: bool,
@@ -102,7 +103,8 @@ pub(super) struct VrrpParams {
 /// Parses the parameters.
 pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
     let raw = RawParams(env);
-    let interface = raw.text("interface").ok_or_else(|| {
+    let routed = raw.text("peers").map(|_| "");
+    let interface = raw.text("interface").or(routed).ok_or_else(|| {
         param_error(
             "interface",
             "missing; set it to the interface that connects to the other VRRP routers, for example \

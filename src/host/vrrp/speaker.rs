@@ -451,7 +451,10 @@ impl<O: SpeakerOwner> Speaker<O> {
     }
 
     async fn reload(&mut self, env: Env) -> Result<(), OcfError> {
-        let param = param::parse_params(&env)?;
+        let mut param = param::parse_params(&env)?;
+        if param.interface.is_empty() {
+            param.interface.clone_from(&self.param.interface);
+        }
         // As on start, reject a newly configured address that is already on this host: another
         // program or resource owns it.
         if !param.is_pair

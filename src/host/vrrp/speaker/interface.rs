@@ -7,7 +7,6 @@ const SOURCE_GRACE_US: u64 = 2_500_000;
 
 impl<O: SpeakerOwner> Speaker<O> {
     pub(super) async fn open_interface(&mut self, is_retry: bool) -> Result<(), String> {
-        let name = &self.param.interface;
         let snapshot = match self.address_manager.snapshot().await {
             // A netlink dump may miss an entry while links change, so confirm a link fault with a
             // second dump.
@@ -22,12 +21,16 @@ impl<O: SpeakerOwner> Speaker<O> {
             Err(_) if self.interface.is_some() => return Ok(()),
             Err(error) => return Err(error.to_string()),
         };
-        if snapshot.find_link(name).is_none() {
+        if snapshot.find_link(&self.param.interface).is_none() {
             self.interface = None;
         }
         let checked = check_links(&self.param, &snapshot);
         self.is_link_fault = checked.is_err();
         let link = checked?;
+        if self.param.interface.is_empty() {
+            self.param.interface.clone_from(&link.name);
+        }
+        let name = &link.name;
 
         let macvlan = vmac::find(&snapshot, link.index, &self.param).filter(|_| self.param.vmac);
         let source = socket::source_address(&self.param, link, &snapshot.addresses);

@@ -302,7 +302,7 @@ pub(super) fn note_unsupported_settings(
 ) {
     for (is_missing, what, hint) in [
         (
-            it.nic.is_none(),
+            it.nic.is_none() && it.vrrp_params.get("peers").is_none_or(String::is_empty),
             "interface",
             "specify the interface that reaches the other routers: interface eth0",
         ),
