@@ -32,6 +32,8 @@ pub(super) struct ImportBuilder {
     pub(super) previous: PreviousImport,
     /// As in the context.
     pub(super) may_combine: bool,
+    /// Whether the pair process runs the files.
+    pub(super) is_pair: bool,
     pub(super) pair: systole_host::pair::config::Config,
     /// The primitives generated from keepalived files.
     generated: BTreeSet<String>,
@@ -115,6 +117,19 @@ impl ImportBuilder {
         alternative: impl Into<String>,
     ) {
         self.note(at, what, ConversionResult::NoEquivalent(alternative.into()));
+    }
+
+    /// Like [`Self::note_no_equivalent`], with an alternative that only a cluster has.
+    pub(super) fn note_cluster_alternative(
+        &mut self,
+        at: &SourceLocation,
+        what: impl Into<String>,
+        alternative: impl Into<String>,
+    ) {
+        match self.is_pair {
+            true => self.note_no_equivalent(at, what, "this is not supported, and has no effect"),
+            false => self.note_no_equivalent(at, what, alternative),
+        }
     }
 
     pub(super) fn note_warning(

@@ -89,6 +89,7 @@ pub(crate) fn import(
 ) -> Result<ImportResult, BlockSyntaxError> {
     let files = sources.iter().map(|source| source.file.clone());
     let mut builder = ImportBuilder::new(files);
+    builder.is_pair = context.pair.is_some();
     let mut read: Vec<(ImportFormat, Source)> = Vec::new();
     for source in sources {
         let mut source = source.clone();

@@ -106,12 +106,12 @@ fn note_other_block(item: &Item, host: &HostConfig, builder: &mut ImportBuilder)
         }
         "static_ipaddress" | "static_routes" | "static_rules" if host.has_process() => {}
         "static_ipaddress" | "static_routes" | "static_rules" | "track_group"
-        | "static_track_group" => builder.note_no_equivalent(
+        | "static_track_group" => builder.note_cluster_alternative(
             at,
             text,
             "static addresses, routes and rules belong in each host's network configuration",
         ),
-        "bfd_instance" => builder.note_no_equivalent(at, text, track::BFD_ALTERNATIVE),
+        "bfd_instance" => builder.note_cluster_alternative(at, text, track::BFD_ALTERNATIVE),
         "garp_group" => builder.note_not_needed(
             at,
             text,
@@ -125,7 +125,7 @@ fn note_other_block(item: &Item, host: &HostConfig, builder: &mut ImportBuilder)
                 "link state is monitored through kernel notifications",
             );
         }
-        "interface_up_down_delays" => builder.note_no_equivalent(
+        "interface_up_down_delays" => builder.note_cluster_alternative(
             at,
             text,
             "a change of link state takes effect at once; to ignore short outages, dampen the \

@@ -110,7 +110,7 @@ pub(super) fn read_address(
                 word.as_str(),
                 "an address uses the MAC address of its host",
             ),
-            "home" | "mngtmpaddr" | "autojoin" => builder.note_no_equivalent(
+            "home" | "mngtmpaddr" | "autojoin" => builder.note_cluster_alternative(
                 &line.at,
                 word.as_str(),
                 "the agent does not support this flag; a script called by alert_notify \

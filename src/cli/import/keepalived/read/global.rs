@@ -148,7 +148,7 @@ fn read_mail_keyword(
                 false if word != "email_faults" => {
                     builder.note_not_needed(&line.at, line.text(), "it is disabled");
                 }
-                false => builder.note_no_equivalent(
+                false => builder.note_cluster_alternative(
                     &line.at,
                     line.text(),
                     "mail covers the whole cluster: to exclude events, add a rule or a select \
@@ -160,7 +160,7 @@ fn read_mail_keyword(
         "no_email_faults" | "no_checker_emails" => {
             let alternative = "mail covers the whole cluster: to exclude events, add a rule or a \
                  select clause to the alert";
-            builder.note_no_equivalent(&line.at, line.text(), alternative);
+            builder.note_cluster_alternative(&line.at, line.text(), alternative);
             return Ok(true);
         }
         _ => return Ok(false),
@@ -247,13 +247,13 @@ fn read_other_keyword(
                 "a clone of ocf:systole:process that runs this FIFO reader on each node",
             );
         }
-        "fifo_write_vrrp_states_on_reload" => builder.note_no_equivalent(
+        "fifo_write_vrrp_states_on_reload" => builder.note_cluster_alternative(
             at,
             text,
             "a configuration reload moves nothing and sends no notifications; crm status shows \
              the current state",
         ),
-        "vrrp_notify_priority_changes" => builder.note_no_equivalent(
+        "vrrp_notify_priority_changes" => builder.note_cluster_alternative(
             at,
             text,
             "priorities are scores modified by rules: use an alert on the node attributes in \
@@ -278,19 +278,14 @@ fn read_other_keyword(
             text,
             "each virtual server manages only its own IPVS entries",
         ),
-        "rs_init_notifies" => builder.note_no_equivalent(
+        "rs_init_notifies" => builder.note_cluster_alternative(
             at,
             text,
             "scripts are called only on changes; to get the current state, run: crm_attribute \
              --name lb-NAME-servers",
         ),
         "net_namespace" | "net_namespace_ipvs" => {
-            builder.note_no_equivalent(
-                at,
-                text,
-                "move this line out of global_defs; it is then converted to `params \
-                 network_namespace`",
-            );
+            builder.note_no_equivalent(at, text, "move this line out of global_defs");
         }
         "vrrp_strict" if is_on(line) && host.is_mixed => {
             globals.vrrp_params.insert("accept", "false".to_owned());
@@ -331,7 +326,7 @@ fn read_other_keyword(
             || word == "enable_dbus"
             || word == "dbus_service_name" =>
         {
-            builder.note_no_equivalent(
+            builder.note_cluster_alternative(
                 at,
                 text,
                 "query the state instead with crm_mon --output-as=xml or systole web \

@@ -312,7 +312,7 @@ fn read_instance_line(
         "vrf" => builder.note_no_equivalent(
             &line.at,
             text,
-            "specify an interface in the VRF; its addresses then belong to the VRF (params nic)",
+            "specify an interface in the VRF; its addresses then belong to the VRF",
         ),
         "promote_secondaries" => {
             builder.note_not_needed(&line.at, text, "the agent sets this sysctl, so removing one address keeps the others");

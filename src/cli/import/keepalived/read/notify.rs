@@ -50,7 +50,7 @@ pub(super) fn read_notify_keyword(
             if is_on(line) {
                 let alternative = "priorities are scores modified by rules: use an alert on the node attributes \
                      in those rules (select attributes { NAME })";
-                builder.note_no_equivalent(at, text, alternative);
+                builder.note_cluster_alternative(at, text, alternative);
             } else {
                 builder.note_not_needed(at, text, "it is disabled");
             }

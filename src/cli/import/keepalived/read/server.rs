@@ -230,7 +230,7 @@ fn normalize_lines(
                 continue;
             }
             "BFD_CHECK" => {
-                builder.note_no_equivalent(&line.at, line.text(), track::BFD_ALTERNATIVE);
+                builder.note_cluster_alternative(&line.at, line.text(), track::BFD_ALTERNATIVE);
                 continue;
             }
             _ => word,

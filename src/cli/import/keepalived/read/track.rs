@@ -409,7 +409,7 @@ pub(super) fn read_tracks(
             "track_file" => TrackedCheck::File(name.clone(), 0),
             "track_interface" => TrackedCheck::Link(name.clone()),
             _ => {
-                builder.note_no_equivalent(&line.at, line.text(), BFD_ALTERNATIVE);
+                builder.note_cluster_alternative(&line.at, line.text(), BFD_ALTERNATIVE);
                 continue;
             }
         };

@@ -116,6 +116,24 @@ fn every_keyword_is_recognized() {
 }
 
 #[test]
+fn problems_of_a_pair_have_no_advice_for_clusters() {
+    let addresses = "virtual_ipaddress {\n10.0.0.7 home -nodad use_vmac scope x peer y\n}";
+    let conf = format!(
+        "global_defs {{\n{}\n}}\nvrrp_instance A {{\n{}\n{addresses}\n}}\n{TOP}",
+        lines(GLOBAL),
+        lines(INSTANCE)
+    );
+    let notes = super::pair::import_for("n", &conf).notes;
+    for note in notes.iter().filter(|it| it.verdict.is_problem()) {
+        for word in [
+            "params", "ocf:", "crm", "cluster", "alert", "attr", "import",
+        ] {
+            assert!(!note.verdict.text().contains(word), "{note}");
+        }
+    }
+}
+
+#[test]
 fn reports_unknown_keywords() {
     let conf = "frob 1\nglobal_defs {\n frob 2\n}\nvrrp_instance A {\n frob 3\n}\nvrrp_script s {\n script /bin/a\n frob 4\n}\n";
     let read = imported(&[keepalived_source(Some("n"), "k.conf", conf)]);

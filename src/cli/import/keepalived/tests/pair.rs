@@ -3,7 +3,7 @@
 use super::*;
 use crate::import::{ImportResult, PairSettings};
 
-fn import_for(node: &str, conf: &str) -> ImportResult {
+pub(super) fn import_for(node: &str, conf: &str) -> ImportResult {
     let context = ImportContext {
         pair: Some(PairSettings {
             file: "/k.conf",

@@ -326,7 +326,7 @@ pub(super) fn note_unsupported_settings(
         builder.note_not_needed(&it.at, "authentication", why);
     }
     for address in it.addresses.iter().filter(|it| it.dad) {
-        builder.note_no_equivalent(
+        builder.note_cluster_alternative(
             &address.at,
             "-nodad",
             "the VRRP speaker ignores this flag; it takes effect in a cluster without VRRP",
