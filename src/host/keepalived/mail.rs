@@ -64,6 +64,12 @@ impl Message<'_> {
     }
 }
 
+/// Returns the address without the display name of `Name <address>`.
+fn bare_address(text: &str) -> &str {
+    text.rsplit_once('<')
+        .map_or(text, |it| it.1.trim_end_matches('>'))
+}
+
 /// Why a mail was not sent.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MailError {
@@ -122,9 +128,14 @@ impl Relay<'_> {
         let mut replies = BufReader::new(reader.take(1 << 16)).lines();
         let mut requests = vec![
             format!("HELO {}", self.helo),
-            format!("MAIL FROM:<{}>", message.from),
+            format!("MAIL FROM:<{}>", bare_address(message.from)),
         ];
-        requests.extend(message.to.iter().map(|it| format!("RCPT TO:<{it}>")));
+        requests.extend(
+            message
+                .to
+                .iter()
+                .map(|it| format!("RCPT TO:<{}>", bare_address(it))),
+        );
         requests.extend(["DATA".into(), message.data(), "QUIT".into()]);
         for request in requests {
             loop {
@@ -186,7 +197,7 @@ mod tests {
             let server = format!("localhost:{}", listener.local_addr().unwrap().port());
             let message = Message {
                 from: "lb@example.org",
-                to: &["ops@example.org".into()],
+                to: &["Our Ops <ops@example.org>".into()],
                 subject: "[LB]\ndown",
                 body: "a\n.\nb",
             };
@@ -201,6 +212,7 @@ mod tests {
                 (!is_sent).then_some(true)
             );
             for part in [
+                "\r\nRCPT TO:<ops@example.org>\r\n",
                 "\r\nSubject: [LB] down\r\n",
                 "\r\n\r\na\r\n..\r\nb\r\n.\r\nQUIT\r\n",
             ] {

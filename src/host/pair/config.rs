@@ -32,6 +32,8 @@ pub struct Config {
     pub mail: Option<Mail>,
     /// The network namespace.
     pub namespace: Option<String>,
+    /// Where the dumps go, by their extension. A path that ends with `/` is a directory.
+    pub dump_files: BTreeMap<String, String>,
     /// The keyword `instance`, which tells the processes of one host apart.
     pub name: Option<String>,
 }

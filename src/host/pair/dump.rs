@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
 
 use serde_json::json;
 
+use super::config::Config;
 use super::instances::Running;
 use super::log::log;
 use crate::vrrp::embedded::Counters;
@@ -18,7 +20,7 @@ pub(super) enum Dump {
     Json,
 }
 
-pub(super) async fn write(dump: Dump, instances: &BTreeMap<String, Running>) {
+pub(super) async fn write(dump: Dump, config: &Config, instances: &BTreeMap<String, Running>) {
     let mut parts = Vec::new();
     for (name, it) in instances {
         let counters = match &it.speaker {
@@ -43,9 +45,12 @@ pub(super) async fn write(dump: Dump, instances: &BTreeMap<String, Running>) {
         Dump::Stats => ("stats", parts.concat()),
         Dump::Json => ("json", format!("[{}]\n", parts.join(","))),
     };
-    let path = std::env::temp_dir()
-        .join("keepalived")
-        .with_extension(extension);
+    let name = format!("keepalived.{extension}");
+    let path = match config.dump_files.get(extension) {
+        Some(dir) if dir.ends_with('/') => Path::new(dir).join(name),
+        Some(file) => file.into(),
+        None => std::env::temp_dir().join(name),
+    };
     tokio::task::spawn_blocking(move || {
         // Another user may have put a link there.
         let new = path.with_added_extension("new");

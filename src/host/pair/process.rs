@@ -237,7 +237,7 @@ async fn serve(
                         host.upgrade(&program).await;
                     }
                 }
-                Input::Dump(dump) => dump::write(dump, &host.instances.running).await,
+                Input::Dump(dump) => dump::write(dump, &host.config, &host.instances.running).await,
                 Input::Network => host.instances.routes.restore().await,
                 Input::Mail(subject) => host.instances.notifier.mail(subject),
             },
@@ -403,7 +403,9 @@ impl Host {
     ) -> Response {
         match request {
             Request::Status | Request::Stop | Request::Retire => {}
-            Request::DumpJson => dump::write(dump::Dump::Json, &self.instances.running).await,
+            Request::DumpJson => {
+                dump::write(dump::Dump::Json, &self.config, &self.instances.running).await
+            }
             Request::Reload => {
                 log("Reloading");
                 let loaded =

@@ -52,6 +52,8 @@ impl HostConfig {
 #[derive(Debug, Default)]
 pub(super) struct Globals {
     pub(super) router_id: Option<String>,
+    /// Where the dumps go, by their extension.
+    pub(super) dump_files: BTreeMap<String, String>,
     /// The top-level keyword `instance`.
     pub(super) process_name: Option<String>,
     /// The `startup` and `shutdown` scripts, and their timeouts.

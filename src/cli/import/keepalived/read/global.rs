@@ -28,12 +28,7 @@ const PROCESS_KEYWORDS: &[&str] = &[
     "use_symlink_paths",
     "thread_timer_expired",
     "json_version",
-    "state_file_location",
-    "stats_file_location",
-    "json_file_location",
-    "state_dump_file",
-    "stats_dump_file",
-    "json_dump_file",
+    "dbus_no_interface_name",
     "iproute_usr_dir",
     "iproute_etc_dir",
     "child_wait_time",
@@ -201,6 +196,23 @@ fn read_other_keyword(
                     .extend(parse_seconds(line, builder).map(|it| (hook, it))),
                 false => drop(globals.hooks.insert(hook, notify::read_fifo_script(line)?)),
             }
+        }
+        word @ ("state_file_location"
+        | "stats_file_location"
+        | "json_file_location"
+        | "state_dump_file"
+        | "stats_dump_file"
+        | "json_dump_file") => {
+            let kind = word
+                .split('_')
+                .next()
+                .unwrap_or_default()
+                .replace("state", "data");
+            globals.dump_files.insert(kind, value(line)?.to_owned());
+            builder.note_not_needed(at, text, KEEPALIVED_ONLY_REASON);
+        }
+        "json_version" if host.is_pair && value(line)? != "1" => {
+            builder.note_no_equivalent(at, text, "the JSON dump has the form of version 1")
         }
         "router_id" | "lvs_id" => {
             globals.router_id = line.words.get(1).cloned();

@@ -268,7 +268,7 @@ fn read_instance_line(
         }
         "use_vmac" if host.is_mixed => {
             instance.vrrp_params.insert("vmac", "true".to_owned());
-            instance.vrrp_params.extend(line.words.get(1).map(|it| ("vmac_name", it.clone())));
+            instance.vrrp_params.extend(read_vmac_name(line, builder).map(|it| ("vmac_name", it)));
             note_speaker_parameter(line, host, "vmac", NO_VRRP_REASON, builder);
         }
         "vmac_xmit_base" if host.is_mixed => {
@@ -314,6 +314,7 @@ fn read_instance_line(
             text,
             "specify an interface in the VRF; its addresses then belong to the VRF",
         ),
+        "no_virtual_ipaddress" => builder.note_not_needed(&line.at, text, "an instance needs no address"),
         "promote_secondaries" => {
             builder.note_not_needed(&line.at, text, "the agent sets this sysctl, so removing one address keeps the others");
         }
@@ -325,6 +326,28 @@ fn read_instance_line(
         _ => note_unknown(line, builder),
     }
     Ok(())
+}
+
+/// Reads `use_vmac [[name] NAME] [MAC] [netlink_notify_msg] [group ID]`.
+fn read_vmac_name(line: &Item, builder: &mut ImportBuilder) -> Option<String> {
+    let (mut words, mut name) = (line.words[1..].iter(), None);
+    while let Some(word) = words.next() {
+        match word.as_str() {
+            "name" => name = words.next(),
+            "netlink_notify_msg" => {}
+            "group" => {
+                let what = format!("group {}", words.next().map_or("", |it| it));
+                builder.note_no_equivalent(&line.at, what, "the interface is in the default group");
+            }
+            mac if mac.contains(':') => builder.note_no_equivalent(
+                &line.at,
+                mac,
+                "the interface has the MAC address of its router id",
+            ),
+            _ => name = Some(word),
+        }
+    }
+    name.cloned()
 }
 
 fn read_authentication(

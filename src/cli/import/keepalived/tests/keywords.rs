@@ -58,7 +58,10 @@ lvs_netlink_cmd_rcv_bufs 9; lvs_netlink_cmd_rcv_bufs_force; lvs_netlink_monitor_
 process_monitor_rcv_bufs 9; process_monitor_rcv_bufs_force; vrrp_rx_bufs_policy MTU; vrrp_rx_bufs_multiplier 3; snmp_socket a;
 enable_snmp_vrrp; enable_snmp_checker; enable_snmp_rfc; enable_snmp_rfcv2; enable_snmp_rfcv3; enable_snmp_keepalived; enable_traps;
 enable_dbus; dbus_service_name a; umask 022; random_seed 3; tmp_config_directory /t; config_save_dir /t; data_use_instance;
-include_check; reload_check_config; reload_time_file /t; reload_repeat; reload_file /t; stmp_connect_timeout 30; lvs_id x";
+include_check; reload_check_config; reload_time_file /t; reload_repeat; reload_file /t; stmp_connect_timeout 30; lvs_id x;
+use_symlink_paths; v3_checksum_as_v2; snmp_vs_stats_update_interval 1; snmp_rs_stats_update_interval 1; dbus_no_interface_name x;
+json_version 2; state_file_location /t/; stats_file_location /t; json_file_location /t; state_dump_file /t; stats_dump_file /t;
+json_dump_file /t; iproute_usr_dir /t; iproute_etc_dir /t";
 
 const INSTANCE: &str = "\
 state BACKUP; interface eth0; vrf v; use_vmac; use_vmac_addr; vmac_xmit_base; use_ipvlan; native_ipv6; dont_track_primary;
@@ -71,7 +74,8 @@ virtual_ipaddress { 10.0.0.1 }; virtual_ipaddress_excluded { 10.0.0.5 }; promote
 virtual_rules { from 10.0.0.1 table 3 }; accept; no_accept; nopreempt; preempt; preempt_delay 5; skip_check_adv_addr; strict_mode;
 debug 1; notify_master /bin/a; notify_backup /bin/a; notify_fault /bin/a; notify_stop /bin/a; notify_deleted /bin/a;
 notify_master_rx_lower_pri /bin/a; notify /bin/a; notify_priority_changes; smtp_alert; kernel_rx_buf_size 9; linkbeat_use_polling;
-lvs_sync_daemon_interface eth0; vrrp_unicast_bind 10.0.0.3; vrrp_unicast_peer 10.0.0.4; v3_checksum_as_v2";
+lvs_sync_daemon_interface eth0; vrrp_unicast_bind 10.0.0.3; vrrp_unicast_peer 10.0.0.4; v3_checksum_as_v2;
+no_virtual_ipaddress; timer_expired_backup 200; thread_timer_expired; owner_ignore_adverts";
 
 /// Puts each keyword on its own line.
 fn lines(text: &str) -> String {

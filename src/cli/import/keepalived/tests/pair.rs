@@ -94,3 +94,15 @@ fn first_of_two_notify_lines_runs() {
         ["5 no equivalent"]
     );
 }
+
+#[test]
+fn options_of_use_vmac_are_no_name() {
+    for (words, name) in [
+        ("netlink_notify_msg", None),
+        ("name group group 3", Some("group")),
+        ("v1 2:0:0:0:0:1", Some("v1")),
+    ] {
+        let conf = instance(&format!("use_vmac {words}"));
+        assert_eq!(parameter(&conf, "vmac_name").as_deref(), name, "{words}");
+    }
+}

@@ -142,6 +142,7 @@ fn globals(host: &HostConfig) -> Config {
             }),
         namespace: globals.namespace.clone(),
         name: globals.process_name.clone(),
+        dump_files: globals.dump_files.clone(),
         ..Config::default()
     }
 }
