@@ -48,6 +48,8 @@ pub struct Settings {
     pub source: IpAddr,
     /// Time to listen before joining the election.
     pub startup_delay_us: u64,
+    /// Time since the boot before which the speaker only listens.
+    pub boot_delay_us: u64,
 }
 
 /// State of the other local speakers in the sync group (keepalived's `vrrp_sync_group`).
@@ -324,6 +326,7 @@ impl Machine {
         } else {
             0
         };
+        let delay_us = delay_us.max(self.settings.boot_delay_us.saturating_sub(now_us));
         self.is_new = false;
         self.lower_adverts_us = None;
         self.master_interval_us = self.settings.interval_us;

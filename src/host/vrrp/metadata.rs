@@ -253,6 +253,14 @@ const PARAMETERS: &[Parameter] = &[
          node failure. keepalived calls it vrrp_startup_delay.",
     ).reloadable(),
     parameter(
+        "boot_delay",
+        "integer",
+        Some("0"),
+        "Seconds after the boot for which a speaker only listens",
+        "Like startup_delay, but counted from the boot, so that a later restart does not wait. \
+         keepalived calls it vrrp_delay_after_boot.",
+    ).reloadable(),
+    parameter(
         "checksum",
         "string",
         Some("auto"),

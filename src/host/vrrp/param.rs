@@ -88,6 +88,7 @@ pub(super) struct VrrpParams {
     /// Whether a master sends one more advert before yielding.
     pub(super) advert_before_yield: bool,
     pub(super) startup_delay_ms: u32,
+    pub(super) boot_delay_s: u32,
     /// Accept mode. If false, a non-owner drops packets sent to the addresses.
     pub(super) accept: bool,
     /// Other resources in the sync group.
@@ -206,6 +207,7 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
         answer_lower: !raw.boolean("lower_prio_no_advert", false)?,
         advert_before_yield: raw.boolean("higher_prio_send_advert", false)?,
         startup_delay_ms: raw.number("startup_delay", 0, 0, 1000)? * 1000,
+        boot_delay_s: raw.number("boot_delay", 0, 0, 1_000_000)?,
         accept: raw.boolean("accept", true)?,
         sync_group: parse_sync_group(&raw)?,
         is_pair: raw.boolean("pair", false)?,
@@ -262,6 +264,7 @@ impl VrrpParams {
             last_word: self.advert_before_yield,
             source,
             startup_delay_us: u64::from(self.startup_delay_ms) * 1000,
+            boot_delay_us: u64::from(self.boot_delay_s) * 1_000_000,
         }
     }
 

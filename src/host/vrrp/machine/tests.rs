@@ -20,6 +20,7 @@ fn settings(priority: u8) -> Settings {
         last_word: false,
         source: "192.0.2.5".parse().unwrap(),
         startup_delay_us: 0,
+        boot_delay_us: 0,
     }
 }
 
@@ -510,4 +511,16 @@ fn startup_delay_postpones_election() {
         ..settings(255)
     });
     assert_eq!(becomes_master_at(&mut machine), 8 * S + 3906);
+}
+
+#[test]
+fn boot_delay_postpones_only_an_early_election() {
+    for (start_s, master_s) in [(10, 33), (50, 53)] {
+        let mut machine = Machine::new(Settings {
+            boot_delay_us: 30 * S,
+            ..settings(100)
+        });
+        step(&mut machine, start_s * S, Event::InterfaceUsable);
+        assert_eq!(becomes_master_at(&mut machine) / S, master_s);
+    }
 }

@@ -104,12 +104,17 @@ pub(super) fn read_speaker_keyword(
             parse_number(line, (1, 100), builder).map(|n| n.to_string()),
             FAILURE_DETECTION_REASON,
         ),
-        "startup_delay" if host.is_mixed => {
+        "startup_delay" | "delay_after_boot" if host.is_mixed => {
             let seconds = parse_seconds(line, builder).and_then(|text| text.parse::<f64>().ok());
             let whole = seconds.map(|s| s.ceil().to_string());
-            ("startup_delay", whole, NO_VRRP_REASON)
+            let name = if plain == "startup_delay" {
+                "startup_delay"
+            } else {
+                "boot_delay"
+            };
+            (name, whole, NO_VRRP_REASON)
         }
-        "startup_delay" => {
+        "startup_delay" | "delay_after_boot" => {
             let why = "nodes wait for quorum and probe resources before starting anything";
             builder.note_not_needed(&line.at, line.text(), why);
             return Ok(true);

@@ -61,7 +61,7 @@ enable_dbus; dbus_service_name a; umask 022; random_seed 3; tmp_config_directory
 include_check; reload_check_config; reload_time_file /t; reload_repeat; reload_file /t; stmp_connect_timeout 30; lvs_id x;
 use_symlink_paths; v3_checksum_as_v2; snmp_vs_stats_update_interval 1; snmp_rs_stats_update_interval 1; dbus_no_interface_name x;
 json_version 2; state_file_location /t/; stats_file_location /t; json_file_location /t; state_dump_file /t; stats_dump_file /t;
-json_dump_file /t; iproute_usr_dir /t; iproute_etc_dir /t";
+json_dump_file /t; iproute_usr_dir /t; iproute_etc_dir /t; vrrp_delay_after_boot 30";
 
 const INSTANCE: &str = "\
 state BACKUP; interface eth0; vrf v; use_vmac; use_vmac_addr; vmac_xmit_base; use_ipvlan; native_ipv6; dont_track_primary;
