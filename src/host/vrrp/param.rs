@@ -332,6 +332,12 @@ fn parse_auth(raw: &RawParams<'_>, is_possible: bool) -> Result<(Auth, Option<St
     if kind == "none" {
         return Ok((Auth::None, None));
     }
+    if kind == "hmac" {
+        return Err(param_error(
+            "auth_type",
+            "auth_hmac is not supported, and the instance does not run without it; keep keepalived, or remove it on all hosts",
+        ));
+    }
     if !is_possible {
         return Err(param_error(
             "auth_type",

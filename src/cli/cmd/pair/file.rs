@@ -48,12 +48,20 @@ fn read_repairing(options: &SavedOptions, report: fn(&str)) -> Result<ImportResu
             {
                 lines.push("}")
             }
+            // An instance must not lose its authentication. These lines leave it out.
+            Some(line) if line.contains("auth_hmac") => *line = "auth_hmac",
+            Some(line) if is_authentication(line) => *line = "auth_type unreadable",
             Some(line) => *line = "",
             None => return false,
         }
         *text = lines.join("\n") + "\n";
         repairs.next().is_some()
     })
+}
+
+fn is_authentication(line: &str) -> bool {
+    line.split_whitespace()
+        .any(|it| ["authentication", "auth_type", "auth_pass"].contains(&it))
 }
 
 /// `repair` may change the text of the file with an error, and returns whether to try again.
@@ -154,4 +162,49 @@ pub(super) fn problems(imported: &ImportResult) -> impl Iterator<Item = &Note> {
 /// Identifies a problem, wherever its line moves. The line itself may hold a password.
 pub(super) fn key(note: &Note) -> String {
     crate::xml::digest::bytes(note.what.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn instance_never_runs_without_its_authentication() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let options = SavedOptions {
+            file: file.path().display().to_string(),
+            ..SavedOptions::default()
+        };
+        let instance = |name, lines| {
+            format!(
+                "vrrp_instance {name} {{\ninterface lo\nvirtual_router_id {name}\n{lines}\n}}\n"
+            )
+        };
+        for lines in [
+            "auth_hmac {\nkey 1 secret\n}",
+            "version 3\nauth_hmac secret",
+            "version 3\nauth_hmac \"secret",
+            "strict_mode\nauthentication {\nauth_hmac secret\n}",
+            "version 3\nauthentication {\nauth_type HMAC\nauth_pass secret\n}",
+            "authentication {\nauth_pass \"secret\n}",
+            "authentication {\nauth_pass \"secret\nauth_type PASS\n}",
+            "authentication",
+        ] {
+            std::fs::write(&file, instance(1, lines) + &instance(2, "")).unwrap();
+            let imported = read_leniently(&options).unwrap();
+            assert_eq!(
+                Vec::from_iter(imported.pair.instances.keys()),
+                ["2"],
+                "{lines}"
+            );
+            assert!(
+                problems(&imported).all(|it| !it.to_string().contains("secret")),
+                "{lines}"
+            );
+            assert!(
+                read(&options, "n", None).and_then(|it| check(&it)).is_err(),
+                "{lines}"
+            );
+        }
+    }
 }

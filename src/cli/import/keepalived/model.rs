@@ -9,6 +9,9 @@ use crate::import::note::SourceLocation;
 /// The priority of the VRRP address owner. Weights do not change this priority.
 pub(super) const OWNER_PRIORITY: i32 = 255;
 
+/// keepalived 2.4's authentication. Among the speaker's parameters, it marks an instance that must not run.
+pub(super) const HMAC: &str = "auth_hmac";
+
 /// Agent parameters by name.
 pub(super) type NamedParams = BTreeMap<&'static str, String>;
 

@@ -4,7 +4,7 @@
 use crate::blocks::Item;
 use crate::import::draft::ImportBuilder;
 use crate::import::keepalived::model::{
-    HostConfig, Instance, NamedParams, Notify, OWNER_PRIORITY, SyncGroup,
+    HMAC, HostConfig, Instance, NamedParams, Notify, OWNER_PRIORITY, SyncGroup,
 };
 use crate::import::note::BlockSyntaxError;
 
@@ -86,6 +86,17 @@ pub(super) fn read_speaker_keyword(
 ) -> Result<bool, BlockSyntaxError> {
     let word = keyword_of(line);
     let plain = word.strip_prefix("vrrp_").unwrap_or(word);
+    if plain.starts_with(HMAC) {
+        // Keep the key out of the note.
+        if host.is_mixed {
+            params.insert(HMAC, String::new());
+            let why = "this authentication is not supported, so the instance does not run";
+            builder.note_no_equivalent(&line.at, word, why);
+        } else {
+            builder.note_not_needed(&line.at, word, MUTUAL_TLS_REASON);
+        }
+        return Ok(true);
+    }
     let switch = || is_on(line).to_string();
     let (parameter, value, omitted_reason) = match plain {
         "version" => (
@@ -241,7 +252,10 @@ fn read_instance_line(
         }
         "authentication" => {
             for pair in block(line)? {
-                read_authentication(pair, instance, builder)?;
+                match keyword_of(pair).starts_with(HMAC) {
+                    true => drop(read_speaker_keyword(pair, host, &mut instance.vrrp_params, builder)?),
+                    false => read_authentication(pair, instance, builder)?,
+                }
             }
             note_speaker_parameter(line, host, "auth_type and auth_pass", MUTUAL_TLS_REASON, builder);
         }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use crate::import::draft::ImportBuilder;
 use crate::import::handover::HeldAddress;
 use crate::import::keepalived::merge::Router;
-use crate::import::keepalived::model::{Address, HostConfig, Instance, Track, TrackedCheck};
+use crate::import::keepalived::model::{Address, HMAC, HostConfig, Instance, Track, TrackedCheck};
 use crate::import::note::{BlockSyntaxError, SourceLocation};
 
 use super::check::result_attribute;
@@ -233,7 +233,15 @@ pub(super) fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) ->
         .addresses
         .first()
         .is_some_and(|address| address.ip.is_ipv6());
+    // No speaker accepts this type, whatever else the instance has.
+    let has_hmac = it.vrrp_params.contains_key(HMAC)
+        || it
+            .vrrp_params
+            .get("auth_type")
+            .is_some_and(|it| it.starts_with("hmac"));
+    add("auth_type", has_hmac.then(|| "hmac".to_owned()));
     let has_passwords = !is_v6
+        && !has_hmac
         && !is_strict(host, it)
         && it
             .vrrp_params
@@ -246,7 +254,7 @@ pub(super) fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) ->
             "auth_type" | "auth_pass" if !has_passwords => continue,
             "group4" if !is_v6 && !it.vrrp_params.contains_key("group") => "group",
             "group6" if is_v6 && !it.vrrp_params.contains_key("group") => "group",
-            "group4" | "group6" | "strict" => continue,
+            "group4" | "group6" | "strict" | HMAC => continue,
             // keepalived accepts and ignores a prefix length here.
             "source" | "peers" => {
                 let ips = value.split(", ").filter_map(|it| it.split('/').next());
