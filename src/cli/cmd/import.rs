@@ -90,6 +90,7 @@ pub(super) fn local_context<'a>(local_host: &'a str, alerts: &'a str) -> ImportC
         is_mixed: false,
         pair: None,
         include: &read_includes,
+        environment: &|name| std::env::var(name).ok(),
         read_program: &read_program,
         find_user: &|user, group| systole_host::process::nss::ids(user, group).ok(),
         path_permissions: &path_permissions,

@@ -67,6 +67,8 @@ pub(crate) struct ImportContext<'a> {
     pub(crate) pair: Option<PairSettings<'a>>,
     /// Resolves an include pattern to files.
     pub(crate) include: Include<'a>,
+    /// Returns the value of an environment variable.
+    pub(crate) environment: crate::blocks::Environment<'a>,
     /// Returns the first bytes of a program file on this host, or `None` if the program is not
     /// installed.
     pub(crate) read_program: &'a dyn Fn(&str) -> Option<String>,

@@ -25,6 +25,7 @@ pub(super) fn default_context() -> ImportContext<'static> {
         is_mixed: false,
         pair: None,
         include: &no_includes,
+        environment: &|_| None,
         read_program: &|_| Some(String::new()),
         find_user: &|_, _| None,
         path_permissions: &|_| Vec::new(),

@@ -53,6 +53,9 @@ pub struct IncludedFile {
 /// Reads the files that match a pattern. The first argument is the including file.
 pub type Include<'a> = &'a dyn Fn(&str, &str) -> Result<Vec<IncludedFile>, String>;
 
+/// Returns the value of an environment variable, for `${_ENV NAME}`.
+pub type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
+
 /// A line and its optional block.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Item {
@@ -99,7 +102,7 @@ pub struct Tree {
 /// Returns the problem and its line.
 pub fn read_parameter(name: &str, text: &str) -> Result<Vec<Item>, BlockSyntaxError> {
     let include = |_: &str, _: &str| Err("a parameter must be the same on all nodes".to_owned());
-    let tree = read_with(name, text, None, &include, true)?;
+    let tree = read_with(name, text, None, &include, None)?;
     match tree.hosts.first_key_value() {
         None => Ok(tree.items),
         Some((host, line)) => Err(BlockSyntaxError::new(
@@ -120,19 +123,22 @@ pub fn read(
     text: &str,
     host: Option<&str>,
     include: Include<'_>,
+    environment: Environment<'_>,
 ) -> Result<Tree, BlockSyntaxError> {
-    read_with(file, text, host, include, false)
+    read_with(file, text, host, include, Some(environment))
 }
 
+/// Only a file has an `environment`.
 fn read_with(
     file: &str,
     text: &str,
     host: Option<&str>,
     include: Include<'_>,
-    semicolons: bool,
+    environment: Option<Environment<'_>>,
 ) -> Result<Tree, BlockSyntaxError> {
     let mut parser = BlockParser {
-        semicolons,
+        semicolons: environment.is_none(),
+        environment,
         host,
         include,
         open: Vec::new(),
@@ -158,6 +164,7 @@ struct BlockParser<'a> {
     semicolons: bool,
     host: Option<&'a str>,
     include: Include<'a>,
+    environment: Option<Environment<'a>>,
     /// Stack of open blocks, innermost last.
     open: Vec<Item>,
     tree: Tree,
@@ -319,8 +326,15 @@ impl BlockParser<'_> {
             let context = BuiltinContext {
                 file: &at.file,
                 host: self.host,
+                environment: self.environment,
             };
-            let Some(found) = self.variables.find(&line, from, &context) else {
+            let found = self.variables.find(&line, from, &context).map_err(|name| {
+                BlockSyntaxError::at(at, format!("the environment variable {name} is not set"))
+                    .with_hint(
+                        "set it for this command, and for the unit in /etc/default/keepalived",
+                    )
+            });
+            let Some(found) = found? else {
                 return Ok(line);
             };
             count += 1;
@@ -488,7 +502,23 @@ mod tests {
     #[test]
     fn semicolons_are_literal_in_files() {
         let none: Include<'_> = &|_, _| Ok(Vec::new());
-        let tree = read("f", "notify /bin/x;y", None, none).unwrap();
+        let tree = read("f", "notify /bin/x;y", None, none, &|_| None).unwrap();
         assert_eq!(tree.items[0].words[1], "/bin/x;y");
+    }
+
+    #[test]
+    fn files_read_the_environment() {
+        let environment = |name: &str| (name == "NIC").then(|| "eth1".to_owned());
+        let read = |text| read("f", text, None, &|_, _| Ok(Vec::new()), &environment);
+        assert_eq!(
+            render(&read("interface ${_ENV NIC}.7").unwrap().items),
+            "interface eth1.7"
+        );
+        assert!(
+            read("priority ${_ENV RANK}")
+                .unwrap_err()
+                .message
+                .contains("RANK is not set")
+        );
     }
 }

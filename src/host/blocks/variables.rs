@@ -23,6 +23,7 @@ pub(super) struct BuiltinContext<'a> {
     pub(super) file: &'a str,
     /// The host it is parsed for.
     pub(super) host: Option<&'a str>,
+    pub(super) environment: Option<super::Environment<'a>>,
 }
 
 /// A variable reference and its replacement.
@@ -44,13 +45,14 @@ impl VariableTable {
     }
 
     /// Finds the first reference to a defined variable at or after `from`. References to undefined
-    /// variables are left alone, since they may belong to a script.
+    /// variables are left alone, since they may belong to a script. Fails with the name of an
+    /// environment variable that is not set.
     pub(super) fn find(
         &mut self,
         line: &str,
         from: usize,
         context: &BuiltinContext<'_>,
-    ) -> Option<VariableReference> {
+    ) -> Result<Option<VariableReference>, String> {
         let dollars = line[from..].match_indices('$').map(|(at, _)| from + at);
         for start in dollars {
             let rest = &line[start + 1..];
@@ -71,24 +73,32 @@ impl VariableTable {
             let span = start..start + 1 + length;
             if let Some(value) = self.values.get(name) {
                 let value = value.clone();
-                return Some(VariableReference {
+                return Ok(Some(VariableReference {
                     span,
                     value,
                     is_recursive: true,
                     is_directory: false,
-                });
+                }));
             }
-            if let Some(value) = self.builtin_value(name, context) {
+            let value = match name
+                .strip_prefix("_ENV ")
+                .map(str::trim)
+                .zip(context.environment)
+            {
+                Some((name, environment)) => Some(environment(name).ok_or(name)?),
+                None => self.builtin_value(name, context),
+            };
+            if let Some(value) = value {
                 let is_directory = name == "_PWD";
-                return Some(VariableReference {
+                return Ok(Some(VariableReference {
                     span,
                     value,
                     is_recursive: false,
                     is_directory,
-                });
+                }));
             }
         }
-        None
+        Ok(None)
     }
 
     /// Returns the value of a built-in keepalived variable.

@@ -55,6 +55,7 @@ pub(super) fn read(
                 &source.text,
                 Some(&host.config_id),
                 context.include,
+                context.environment,
             )?;
             let at = SourceLocation::new(&source.file, host.line);
             let mut text = format!("the priorities apply to node {}", host.name);
@@ -217,7 +218,13 @@ fn hosts_for_source(
             ..host(name, 1, "node given on the command line")
         }]);
     }
-    let tree = blocks::read(&source.file, &source.text, None, context.include)?;
+    let tree = blocks::read(
+        &source.file,
+        &source.text,
+        None,
+        context.include,
+        context.environment,
+    )?;
     if !tree.hosts.is_empty() {
         let named = tree.hosts.iter();
         return Ok(named

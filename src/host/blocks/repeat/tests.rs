@@ -13,15 +13,22 @@ fn lines(items: &[Item], depth: usize, out: &mut Vec<String>) {
 }
 
 fn expand(text: &str) -> Vec<String> {
-    let tree =
-        read("lb/k.conf", text, Some("lb1.example.org"), &no_includes).expect("the text parses");
+    let tree = read(
+        "lb/k.conf",
+        text,
+        Some("lb1.example.org"),
+        &no_includes,
+        &|_| None,
+    )
+    .expect("the text parses");
     let mut out = Vec::new();
     lines(&tree.items, 0, &mut out);
     out
 }
 
 fn error_text(text: &str) -> String {
-    let error = read("k", text, Some("lb1"), &no_includes).expect_err("the text is rejected");
+    let error =
+        read("k", text, Some("lb1"), &no_includes, &|_| None).expect_err("the text is rejected");
     assert!(error.cure.is_some(), "{error}");
     error.to_string()
 }
@@ -89,8 +96,14 @@ fn variables_are_resolved_on_use() {
         expand(builtins),
         ["a /etc/keepalived/lb/x", "b lb1", "c #!d", "e 7", "own"]
     );
-    let tree =
-        read("/k/a.conf", "a ${_PWD}\nb ${_PWD}\n", None, &no_includes).expect("the text parses");
+    let tree = read(
+        "/k/a.conf",
+        "a ${_PWD}\nb ${_PWD}\n",
+        None,
+        &no_includes,
+        &|_| None,
+    )
+    .expect("the text parses");
     assert_eq!(
         tree.folders,
         [(SourceLocation::new("/k/a.conf", 1), "/k".to_owned())]

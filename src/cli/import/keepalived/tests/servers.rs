@@ -60,8 +60,8 @@ fn config_round_trips_through_agent_parser() {
     let parsed = crate::blocks::read_parameter("config", config.expect("config is set"))
         .expect("the block parses");
     let no_includes = |_: &str, _: &str| Ok(Vec::new());
-    let original =
-        crate::blocks::read("k.conf", conf, None, &no_includes).expect("the block parses");
+    let original = crate::blocks::read("k.conf", conf, None, &no_includes, &|_| None)
+        .expect("the block parses");
     let words = |items: &[crate::blocks::Item]| {
         let mut all = Vec::new();
         let mut stack: Vec<_> = items.iter().collect();
