@@ -51,6 +51,14 @@ impl HealthCheck {
         (rustix::fs::access(program, rustix::fs::Access::EXEC_OK).is_err()).then_some(program)
     }
 
+    /// Returns the address that a URL names.
+    pub fn address(&self) -> Option<IpAddr> {
+        match &self.0 {
+            CheckKind::Tcp(to) | CheckKind::Http(to, _) => Some(to.address.ip()),
+            _ => None,
+        }
+    }
+
     /// Runs the check once.
     ///
     /// # Errors

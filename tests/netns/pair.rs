@@ -533,10 +533,25 @@ fn starts_from_nothing() {
         "exists",
     );
     for host in HOSTS {
-        pair.succeeds(host, "systole pair --vip 10.77.0.100 /run/new.conf");
+        pair.succeeds(host, r#"systole pair --vip 10.77.0.100 --check '/usr/bin/test ! -e "/run/s\ck"' /run/new.conf"#);
     }
     pair.await_master("host1");
     pair.await_status("host1", "peer host2 is backup");
+    pair.succeeds(
+        "host1",
+        r"systole pair --check /run/new.conf && touch '/run/s\ck'",
+    );
+    pair.await_master("host2");
+
+    let with_check = "systole pair --dry-run --vip 10.77.0.100 --check";
+    pair.fails(
+        "host1",
+        &format!("{with_check} tcp://10.77.0.100:80"),
+        64,
+        "localhost",
+    );
+    let script = format!("{with_check} tcp://localhost:9 | grep -o \"'.*'\" | sh");
+    pair.fails("host1", &script, 1, "refused");
 }
 
 /// A sample of the differential test.

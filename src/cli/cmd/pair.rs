@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use systole_host::health_check::HealthCheck;
 use systole_host::pair_control::{self, PID_FILE, Request, SavedOptions, run_dir};
 
 use super::commit::report_findings;
@@ -55,7 +56,7 @@ pub struct PairArgs {
     /// or else /etc/keepalived/keepalived.conf
     file: Option<String>,
     /// Create the node and the file, for this virtual address
-    #[arg(long, value_name = "ADDRESS[/PREFIX]", conflicts_with = "check")]
+    #[arg(long, value_name = "ADDRESS[/PREFIX]")]
     vip: Option<String>,
     /// With --vip: the other host's address, for a network without multicast
     #[arg(long, value_name = "ADDRESS", requires = "vip")]
@@ -75,20 +76,36 @@ pub struct PairArgs {
     /// Print the resulting configuration and change nothing
     #[arg(short = 'n', long)]
     dry_run: bool,
-    /// Change nothing, and fail if the file has a mistake or a line that would not work
-    #[arg(long)]
-    check: bool,
+    /// Change nothing, and fail if the file has a mistake or a line that would not work. With --vip:
+    /// the health check that a host must pass: http://..., https://..., tcp://ADDRESS:PORT or /PROGRAM
+    #[arg(long, value_name = "URL")]
+    check: Option<Option<String>>,
+    /// Only run this health check, as the file of --vip does
+    #[arg(long, value_name = "URL", exclusive = true)]
+    run_check: Option<HealthCheck>,
     /// Only make the resources show the file, if it still has this fingerprint.
     #[arg(long, hide = true)]
     update_resources: Option<String>,
 }
 
 impl PairArgs {
+    /// Without --vip, the word after --check is the file.
+    fn file(&self) -> Result<Option<&str>, Failure> {
+        let after_check = self
+            .check
+            .as_ref()
+            .and_then(Option::as_deref)
+            .filter(|_| self.vip.is_none());
+        match (self.file.as_deref(), after_check) {
+            (Some(_), Some(word)) => Err(Failure::usage(format!("--check {word} needs --vip"))),
+            (file, word) => Ok(file.or(word)),
+        }
+    }
+
     fn options(&self, saved: Option<&SavedOptions>) -> Result<SavedOptions, Failure> {
-        let last = saved.filter(|_| self.file.is_none());
-        let file = self
-            .file
-            .as_deref()
+        let named = self.file()?;
+        let last = saved.filter(|_| named.is_none());
+        let file = named
             .or(last.map(|it| &*it.file))
             .unwrap_or(file::DEFAULT_FILE);
         Ok(SavedOptions {
@@ -141,6 +158,11 @@ fn reload(dir: &Path) -> Result<(), Failure> {
 }
 
 fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
+    if let Some(check) = &args.run_check {
+        return block_on(check.run(template::CHECK_TIMEOUT_S * 1000))?
+            .map_err(|why| Failure::new(CrmExit::ERROR, why));
+    }
+    let is_test = args.check.is_some() && args.vip.is_none();
     let data = Paths::from_env().data;
     let saved = SavedOptions::load(&data);
     let mut options = args.options(saved.as_ref())?;
@@ -152,7 +174,13 @@ fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
         return update_resources(shell, &options, Overrides::Keep).map(drop);
     }
     if let Some(vip) = &args.vip {
-        let template = Template::new(vip, args.peer, args.vrid)?;
+        let missing = || Failure::usage("with --vip, --check needs a URL or a program");
+        let check = args
+            .check
+            .as_ref()
+            .map(|it| it.as_deref().ok_or_else(missing))
+            .transpose()?;
+        let template = Template::new(vip, args.peer, args.vrid, check)?;
         if args.dry_run {
             return shell.print_line(template.text.trim_end());
         }
@@ -160,7 +188,7 @@ fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
     }
     let is_stream = options.file == "-"
         || std::fs::metadata(&options.file).is_ok_and(|it| !it.is_file() && !it.is_dir());
-    if is_stream && !args.dry_run && !args.check {
+    if is_stream && !args.dry_run && !is_test {
         // The process reads its file at each start.
         let text = super::import::read_source(&options.file, None)?.text;
         let copy = data.join(format!(
@@ -175,14 +203,14 @@ fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
         return Err(file::no_instance(&options));
     }
     file::problems(&imported).for_each(|it| shell.note(&it.to_string()));
-    if args.dry_run && !args.check {
+    if args.dry_run && !is_test {
         return shell.print_line(&imported.text().map_err(import_failure)?);
     }
     if !args.force {
-        refuse_problems(&imported, &options, args.check || saved.is_some())?;
+        refuse_problems(&imported, &options, is_test || saved.is_some())?;
     }
     file::check(&imported)?;
-    if args.check {
+    if is_test {
         return Ok(());
     }
     options.accepted = file::problems(&imported).map(file::key).collect();

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
+use systole_host::health_check::HealthCheck;
 use systole_host::net::link::RouteNetlink;
 
 use super::block_on;
@@ -10,6 +11,8 @@ use crate::failure::Failure;
 use crate::process::{self, ProcessExit, ProcessSpec};
 use crate::rpc::Paths;
 use crate::terms::CrmExit;
+
+pub(super) const CHECK_TIMEOUT_S: u64 = 10;
 
 /// A keepalived.conf for one address.
 pub(super) struct Template {
@@ -25,8 +28,42 @@ fn bits(ip: IpAddr) -> u128 {
     }
 }
 
+/// Returns the `vrrp_script` block of a health check.
+fn check_script(check: &str, vip: IpAddr) -> Result<String, Failure> {
+    let parsed: HealthCheck = check.parse().map_err(Failure::usage)?;
+    if let Some(program) = parsed.missing_program() {
+        return Err(Failure::usage(format!(
+            "--check: {program} is missing or not executable"
+        )));
+    }
+    if parsed.address() == Some(vip) {
+        return Err(Failure::usage(format!(
+            "--check {check} cannot pass on a host that lacks {vip}, so none would take it"
+        ))
+        .with_hint("check the service at localhost"));
+    }
+    let command = match check.starts_with('/') {
+        true => check.replace('\n', " "),
+        false => format!(
+            "'{}' pair --run-check '{}'",
+            std::env::current_exe()?.display(),
+            check.replace('\'', "%27")
+        ),
+    };
+    // A command's escapes are resolved twice.
+    let command = command.replace('\\', r"\\\\").replace('"', "\\\"");
+    Ok(format!(
+        "vrrp_script service {{\n    script \"{command}\"\n    interval 2\n    timeout {CHECK_TIMEOUT_S}\n    fall 2\n}}\n"
+    ))
+}
+
 impl Template {
-    pub(super) fn new(vip: &str, peer: Option<IpAddr>, vrid: Option<u8>) -> Result<Self, Failure> {
+    pub(super) fn new(
+        vip: &str,
+        peer: Option<IpAddr>,
+        vrid: Option<u8>,
+        check: Option<&str>,
+    ) -> Result<Self, Failure> {
         let invalid = || {
             Failure::usage(format!("--vip {vip} is not a host's address"))
                 .with_hint("write, for example, 192.0.2.100/24")
@@ -48,6 +85,11 @@ impl Template {
                 "--peer and --vip must have the same IP version",
             ));
         }
+        let script = check
+            .map(|it| check_script(it, ip))
+            .transpose()?
+            .unwrap_or_default();
+        let tracks = check.map_or("", |_| "    track_script {\n        service\n    }\n");
         let network = block_on(async { RouteNetlink::connect()?.snapshot(None).await })?;
         let network = network.map_err(|it| Failure::new(CrmExit::ERROR, it.to_string()))?;
         let mut others = network
@@ -65,8 +107,8 @@ impl Template {
             .unwrap_or_default();
         let (interface, prefix) = (&network.link(own.link).name, prefix.unwrap_or(own.prefix));
         let text = format!(
-            "# After an edit, run `systole pair`.\nvrrp_instance VI_1 {{\n    interface {interface}\n    virtual_router_id {vrid}\n    \
-             priority 100\n{peer}    virtual_ipaddress {{\n        {ip}/{prefix}\n    }}\n}}\n"
+            "# After an edit, run `systole pair`.\n{script}vrrp_instance VI_1 {{\n    interface {interface}\n    virtual_router_id {vrid}\n    \
+             priority 100\n{peer}    virtual_ipaddress {{\n        {ip}/{prefix}\n    }}\n{tracks}}}\n"
         );
         Ok(Self { text, own: own.ip })
     }
