@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import subprocess
 import tempfile
 from pathlib import Path
 
@@ -10,6 +9,11 @@ from namespaces import ENVIRONMENT, IDLE, Namespaces
 
 BOOT = """set -e; hostname $0; cd $1; mount -t tmpfs -o mode=755 tmpfs /run; mkdir /run/t; mount -c --bind . /run/t
 for it in /tmp /var/lib; do mount -t tmpfs tmpfs $it; done; [ ! -S /dev/log ] || mount --bind /dev/null /dev/log
+"""
+# After the word "quoted" and a name, it shows how the further words were split.
+TELL = """#!/bin/sh
+[ "$1" != quoted ] || set -- "$1" "$2" "$(shift 2; printf '[%s]' "$@" | tr ' ' _)"
+printf '%s\\n' "$*" >>/run/told
 """
 
 
@@ -23,21 +27,24 @@ class Host(Namespaces):
 
 
 class Network:
-    """`program` is "keepalived", or the path of systole."""
+    """Each host runs one of `programs`: keepalived, or the path of systole."""
 
-    START = "setsid /run/t/keepalived -nlG -f /run/k.conf >>/run/log 2>&1 &"
+    START = "setsid /run/t/$(hostname)/keepalived -nlG -f /run/k.conf >>/run/log 2>&1 &"
     STOP = "p=$(cat /run/keepalived.pid) && kill $p && while kill -0 $p; do sleep 0.1; done"
     RELOAD = "kill -HUP $(cat /run/keepalived.pid)"
 
-    def __init__(self, program):
+    def __init__(self, *programs):
         self.shared = Path(tempfile.mkdtemp(dir="/var/tmp"))
         self.shared.chmod(0o755)
-        source = shutil.which(program, path=ENVIRONMENT["PATH"])
-        try:
-            os.link(source, self.shared / "keepalived")
-        except OSError:
-            shutil.copy(source, self.shared / "keepalived")
-        subprocess.run(["sh", "-c", """printf '#!/bin/sh\\necho "$*" >>/run/told\\n' >tell; chmod 755 tell"""], cwd=self.shared, check=True)
+        for host, program in zip(("h1", "h2"), programs, strict=True):
+            source, target = shutil.which(program, path=ENVIRONMENT["PATH"]), self.shared / host / "keepalived"
+            target.parent.mkdir(0o755)
+            try:
+                os.link(source, target)
+            except OSError:
+                shutil.copy(source, target)
+        (self.shared / "tell").write_text(TELL)
+        (self.shared / "tell").chmod(0o755)
         self.switch, *self.hosts = (Host(name, self.shared) for name in ("switch", "h1", "h2"))
         for net in (0, 1):
             self.switch.run(f"ip link add br{net} up type bridge mcast_snooping 0")
