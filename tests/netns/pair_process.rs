@@ -195,11 +195,18 @@ fn runs_without_instances() {
     let lab = lab_of(1, false);
     start(&lab, "host1", "global_defs {\n}");
     shell(&lab, "host1", &format!("{START} --config-test"));
-    for (conf, holders) in [(instance(""), &["host1"][..]), (String::new(), &[])] {
+    let scripts =
+        "notify_fault \"/usr/bin/touch /run/fault\"\nnotify \"/bin/sh -c 'touch /run/$3' sh\"";
+    for (conf, holders) in [(instance(scripts), &["host1"][..]), (String::new(), &[])] {
         write(&lab, "host1", &conf);
         shell(&lab, "host1", "kill -HUP $(cat /run/keepalived.pid)");
         await_holders(&lab, holders);
     }
+    shell(
+        &lab,
+        "host1",
+        "until [ -e /run/FAULT ]; do sleep 0.1; done; test ! -e /run/fault",
+    );
 }
 
 fn check_outlasts_its_user() {

@@ -242,6 +242,10 @@ impl Instances {
             if let Some(backup) = whom.params.get("notify_backup").filter(|_| undoes).cloned() {
                 whom.params.entry("notify_stop".into()).or_insert(backup);
             }
+            if event == NotifyEvent::Fault {
+                // It has left the file, which keepalived reports only to `notify` and the FIFO.
+                whom.params.remove("notify_fault");
+            }
             if told != Some(event) {
                 self.notifier.tell(subject, &whom, event, priority);
             }

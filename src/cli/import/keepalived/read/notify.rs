@@ -37,7 +37,11 @@ pub(super) fn read_notify_keyword(
             return Ok(true);
         }
         "notify_deleted" if host.is_pair => {
-            builder.note_no_equivalent(at, text, "an instance that leaves the file reports FAULT");
+            builder.note_no_equivalent(
+                at,
+                text,
+                "an instance that leaves the file reports FAULT to `notify` and the FIFO",
+            );
             return Ok(true);
         }
         "notify_deleted" => {
