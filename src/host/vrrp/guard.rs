@@ -18,6 +18,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use serde::{Deserialize, Serialize};
 
 use super::addresses::AddressManager;
@@ -46,7 +47,16 @@ impl Claim {
     }
 }
 
+/// Returns the directory of the claims. A slow disk would stall the elections, so they move to `/run`
+/// if the state directory is not in memory.
 fn directory(state_dir: &Path) -> PathBuf {
+    let found = state_dir.ancestors().find_map(|it| statfs(it).ok());
+    let is_on_disk = found.is_some_and(|it| it.filesystem_type() != TMPFS_MAGIC);
+    if is_on_disk && rustix::fs::access("/run", rustix::fs::Access::WRITE_OK).is_ok() {
+        let state_dir = std::path::absolute(state_dir).unwrap_or_default();
+        let name = crate::xml::digest::bytes(state_dir.as_os_str().as_encoded_bytes());
+        return Path::new("/run/systole-vrrp").join(name);
+    }
     state_dir.join("systole-vrrp/claims")
 }
 
