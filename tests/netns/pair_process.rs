@@ -195,8 +195,7 @@ fn runs_without_instances() {
     let lab = lab_of(1, false);
     start(&lab, "host1", "global_defs {\n}");
     shell(&lab, "host1", &format!("{START} --config-test"));
-    let scripts =
-        "notify_fault \"/usr/bin/touch /run/fault\"\nnotify \"/bin/sh -c 'touch /run/$3' sh\"";
+    let scripts = "notify_fault \"/usr/bin/touch /run/fault\"\nnotify \"/bin/sh -c 'touch /run/$3' sh\"\nnotify /bin/true";
     for (conf, holders) in [(instance(scripts), &["host1"][..]), (String::new(), &[])] {
         write(&lab, "host1", &conf);
         shell(&lab, "host1", "kill -HUP $(cat /run/keepalived.pid)");

@@ -4,6 +4,9 @@ use std::fmt;
 
 pub(crate) use crate::blocks::{BlockSyntaxError, SourceLocation};
 
+/// Starts the note on the second of two commands for one event.
+pub(super) const REPEATED_COMMAND_NOTE: &str = "as with keepalived, only the first one runs";
+
 /// The conversion result of an item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ConversionResult {
@@ -41,6 +44,11 @@ impl ConversionResult {
     /// Whether the item never worked.
     pub(crate) fn is_mistake(&self) -> bool {
         matches!(self, Self::Mistake(_))
+    }
+
+    /// Whether the item is probably a typo. Controllers repeat a command in each block they add.
+    pub(crate) fn refuses_reload(&self) -> bool {
+        self.is_mistake() && !self.text().starts_with(REPEATED_COMMAND_NOTE)
     }
 
     /// Returns the explanation.

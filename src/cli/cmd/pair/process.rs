@@ -408,8 +408,8 @@ impl KeepalivedArgs {
         let is_new = |key| {
             known.as_ref().is_some_and(|it| !it.contains(&key)) && !options.accepted.contains(&key)
         };
-        if let Some(note) =
-            file::problems(&imported).find(|it| it.verdict.is_mistake() && is_new(file::key(it)))
+        if let Some(note) = file::problems(&imported)
+            .find(|it| it.verdict.refuses_reload() && is_new(file::key(it)))
         {
             return Err(note.to_string());
         }

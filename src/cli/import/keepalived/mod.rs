@@ -19,7 +19,7 @@ mod write;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::draft::ImportBuilder;
-use super::note::{BlockSyntaxError, SourceLocation};
+use super::note::{BlockSyntaxError, REPEATED_COMMAND_NOTE, SourceLocation};
 use super::reload::PreviousImport;
 use super::{ImportContext, Source};
 use crate::blocks;
@@ -135,9 +135,7 @@ fn remove_repeated_commands(items: &mut Vec<blocks::Item>, builder: &mut ImportB
             first_lines.insert(keyword, item.at.line);
             return true;
         };
-        let why = format!(
-            "only the {keyword} of line {first} runs, as with keepalived; call both from one script"
-        );
+        let why = format!("{REPEATED_COMMAND_NOTE}, on line {first}; call both from one script");
         builder.note_mistake(&item.at, item.text(), why);
         false
     });
