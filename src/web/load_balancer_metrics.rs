@@ -34,6 +34,13 @@ pub(super) fn build_families(states: &LoadBalancerStates) -> Vec<MetricFamily> {
     vec![running, quorum, up, weight, state]
 }
 
+pub(super) fn pair_problems_family() -> MetricFamily {
+    MetricFamily::gauge(
+        "systole_pair_problems",
+        "Number of problems of this host of a pair, by kind.",
+    )
+}
+
 struct BalancerFamilies {
     running: MetricFamily,
     quorum: MetricFamily,

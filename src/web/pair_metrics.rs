@@ -40,17 +40,10 @@ async fn serve_metrics() -> Response {
     ([(CONTENT_TYPE, format.content_type())], text).into_response()
 }
 
-pub(super) fn problems_family() -> MetricFamily {
-    MetricFamily::gauge(
-        "systole_pair_problems",
-        "Number of problems of this host of a pair, by kind.",
-    )
-}
-
 fn families(summary: Summary) -> Vec<MetricFamily> {
     let [impaired, _, file] = PairProblem::KINDS;
     let faults = summary.instances.values().filter(|it| it.state == "fault");
-    let problems = problems_family()
+    let problems = load_balancer_metrics::pair_problems_family()
         .with(&[("kind", impaired)], faults.count() as f64)
         .with(
             &[("kind", file)],

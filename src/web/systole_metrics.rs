@@ -120,7 +120,7 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
     )
     .with(&[("lifetime", "limited")], limited as f64)
     .with(&[("lifetime", "forever")], (moves.len() - limited) as f64);
-    let mut pair = crate::pair_metrics::problems_family();
+    let mut pair = load_balancer_metrics::pair_problems_family();
     let problems = pair::problems(cib, &facts);
     for kind in PairProblem::KINDS {
         pair.add(
