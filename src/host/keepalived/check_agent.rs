@@ -178,6 +178,8 @@ pub(crate) struct Check<'e> {
     pub(crate) user: Option<&'e str>,
     /// Zero is no limit.
     pub(crate) limit: Duration,
+    /// How long the start waits for a result, if that is less than `limit`.
+    start_limit: Option<Duration>,
     thresholds: Thresholds,
     mode: Mode,
     reason_attribute: Option<&'e str>,
@@ -195,13 +197,19 @@ impl<'e> Check<'e> {
         let reason_attribute = param(env, "reason_attribute");
         ocf::check_attribute_name("reason_attribute", reason_attribute.unwrap_or_default())?;
         ocf::check_attribute_name("attribute", &attribute(env))?;
+        let seconds = |name| {
+            parse_param(env, name, "a number of seconds", |it| {
+                Duration::try_from_secs_f64(it.parse().ok()?).ok()
+            })
+        };
+        let limit = seconds(("limit", "10"))?;
+        let is_shorter = |it: &Duration| !it.is_zero() && (limit.is_zero() || *it < limit);
         Ok(Self {
             env,
             command,
             user: param(env, "user"),
-            limit: parse_param(env, ("limit", "10"), "a number of seconds", |it| {
-                Duration::try_from_secs_f64(it.parse().ok()?).ok()
-            })?,
+            limit,
+            start_limit: Some(seconds(("start_limit", "0"))?).filter(is_shorter),
             thresholds: Thresholds {
                 rise: threshold("rise")?,
                 fall: threshold("fall")?,
@@ -251,13 +259,13 @@ impl<'e> Check<'e> {
         state
     }
 
-    async fn run_command(&self) -> CommandResult {
+    async fn run_command(&self, limit: Duration) -> CommandResult {
         if let Some(result) = CommandResult::from_variables(self.env) {
             return result;
         }
         let file = self.prepare_output();
         let output = file.as_deref().map_or(Output::Captured, Output::File);
-        let ended = agent_script::run_apart(self.command, self.user, self.limit, output).await;
+        let ended = agent_script::run_apart(self.command, self.user, limit, output).await;
         CommandResult::from_output(&ended).unwrap_or(CommandResult {
             status: agent_script::NOT_RUN.into(),
             first_line: String::new(),
@@ -275,7 +283,13 @@ impl<'e> Check<'e> {
             _ => {
                 // The command's output file lies there.
                 let _ = fs::create_dir_all(ocf::state_dir(self.env));
-                let result = self.run_command().await;
+                let result = self
+                    .run_command(self.start_limit.unwrap_or(self.limit))
+                    .await;
+                if self.start_limit.is_some() && matches!(result.status, TIMED_OUT | KILLED) {
+                    // Without the attribute, no rule on it applies.
+                    return State::new(1, true).write(self.env);
+                }
                 let (is_good, value) = self.mode.evaluate(&result);
                 if !is_good && matches!(self.mode, Mode::Boolean { .. }) {
                     self.publish_reason(Some(&result)).await;
@@ -291,7 +305,7 @@ impl<'e> Check<'e> {
         let stored = State::read(self.env);
         let (before, result) = (
             stored.unwrap_or(State::new(1, true)),
-            self.run_command().await,
+            self.run_command(self.limit).await,
         );
         let after = self.next_state(before, &result);
         let is_good = after.streak.is_good;

@@ -52,6 +52,15 @@ pub(super) const CHECK: OcfMetadata = OcfMetadata {
         )
         .reloadable(),
         parameter(
+            "start_limit",
+            "string",
+            Some("0"),
+            "Seconds that a start waits for the result",
+            "With first=result, a start ends the command after this time, and leaves the attribute \
+             unset until the first monitor. 0 waits as long as a monitor does.",
+        )
+        .reloadable(),
+        parameter(
             "first",
             "string",
             Some("good"),

@@ -395,6 +395,25 @@ async fn check_publishes_why_it_fails() {
     assert_eq!(lines(&log), expected);
 }
 
+#[tokio::test]
+async fn slow_check_starts_without_a_result() {
+    let lab = Lab::new();
+    let log = lab.dir.path().join("log");
+    written_down(&lab.place.tools.join("attrd_updater"), &log);
+    for (task, command) in [("start", "sleep 100"), ("monitor", "false")] {
+        let params = [
+            ("command", command),
+            ("attribute", "a"),
+            ("first", "result"),
+            ("limit", "60"),
+            ("start_limit", "0.2"),
+            ("CRM_meta_interval", "1000"),
+        ];
+        lab.expect("ocf:systole:check", task, &params, 0).await;
+    }
+    assert_eq!(lines(&log), ["-n a -U 0"]);
+}
+
 /// The state files are those that the shell agents of the release ea75f568 write.
 #[test]
 fn resources_of_the_last_release_continue_after_an_upgrade() {

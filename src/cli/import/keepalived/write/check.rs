@@ -12,6 +12,9 @@ use super::{
     FailoverUnit, params::format_pairs, params::format_per_host, sanitize_name, unique_id,
 };
 
+/// keepalived's first election takes this long by default.
+const START_LIMIT_S: f64 = 3.0;
+
 /// The hosts that run each check.
 #[derive(Default)]
 pub(super) struct Checks<'m> {
@@ -20,6 +23,8 @@ pub(super) struct Checks<'m> {
     dependents: BTreeMap<&'m TrackedCheck, Vec<String>>,
     /// The checks that are configured explicitly, as opposed to implicitly tracked interfaces.
     explicit: BTreeSet<&'m TrackedCheck>,
+    /// The checks whose failure is a fault somewhere.
+    unweighted: BTreeSet<&'m TrackedCheck>,
 }
 
 /// Returns the node attribute that holds a check's result.
@@ -166,6 +171,9 @@ impl<'m> Checks<'m> {
         let explicit = unit.tracks().filter(|(_, track)| !track.is_implicit);
         self.explicit
             .extend(explicit.map(|(_, track)| &track.check));
+        let unweighted = unit.tracks().filter(|(_, track)| track.weight == 0);
+        self.unweighted
+            .extend(unweighted.map(|(_, track)| &track.check));
         for (check, per_host) in tracks_by_check(unit) {
             let first = per_host[0].1;
             let (_, tracking_hosts) = self
@@ -212,7 +220,10 @@ impl<'m> Checks<'m> {
                         builder,
                     )?]
                 }
-                _ => write_script_resources(check, tracking_hosts, hosts, builder)?,
+                _ => {
+                    let is_awaited = self.unweighted.contains(check);
+                    write_script_resources((check, is_awaited), tracking_hosts, hosts, builder)?
+                }
             };
             for resource in &resources {
                 for unit in &self.dependents[check] {
@@ -293,7 +304,7 @@ fn write_first_result_orders(
 /// Generates one resource for each set of hosts that run a script identically. Each sets the same
 /// attribute on its own host.
 fn write_script_resources(
-    check: &TrackedCheck,
+    (check, is_awaited): (&TrackedCheck, bool),
     tracking_hosts: &BTreeSet<&str>,
     hosts: &[HostConfig],
     builder: &mut ImportBuilder,
@@ -326,7 +337,7 @@ fn write_script_resources(
             ),
         };
         builder.note_converted(at, format!("{} {}", check.keyword(), check.name()), what);
-        let body = check_resource_body(run, check);
+        let body = check_resource_body(run, check, is_awaited);
         resources.push(write_resource_on_hosts(
             at, &name, &body, on_hosts, hosts, builder,
         )?);
@@ -334,7 +345,7 @@ fn write_script_resources(
     Ok(resources)
 }
 
-fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String {
+fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck, is_awaited: bool) -> String {
     let limit = run.timeout.as_ref().unwrap_or(&run.interval);
     let mut params = vec![
         ("command", run.command.clone()),
@@ -364,6 +375,10 @@ fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String 
     } else {
         if run.first.is_none() {
             params.push(("first", "result".to_owned()));
+            // A check with a weight may hang until some host has the addresses.
+            if !is_awaited && limit.parse::<f64>().is_ok_and(|it| it > START_LIMIT_S) {
+                params.push(("start_limit", START_LIMIT_S.to_string()));
+            }
         }
         let reason = format!("{}-reason", result_attribute(check));
         params.push(("reason_attribute", reason));
