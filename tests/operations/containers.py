@@ -15,7 +15,7 @@ BLOCKS = dict(re.findall(r"```(\w+)\n(.*?)```", GUIDE, re.DOTALL))
 METRICS = re.search(r"`(podman run [^`]*--only-pair)`", GUIDE)[1]
 # The hosts' root is an overlay, and they may not create devices or keys.
 PODMAN = """mkdir -p /var/lib/containers /etc/containers; mount -t tmpfs tmpfs /var/lib/containers
-printf '[containers]\\nkeyring=false\\ncgroups="disabled"\\ndefault_ulimits=[]\\n[engine]\\nruntime="runc"\\n' >/etc/containers/containers.conf"""
+printf '[containers]\\npids_limit=0\\nkeyring=false\\ndefault_ulimits=[]\\n[engine]\\nruntime="runc"\\n' >/etc/containers/containers.conf"""
 SERVER = """touch /run/readyz; cd /run; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -keyout k -out c 2>/dev/null
 systemd-run -q -u api -p WorkingDirectory=/run openssl s_server -quiet -WWW -accept 6443 -key k -cert c"""
 

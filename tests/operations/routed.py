@@ -59,6 +59,7 @@ def start_router(daemon):
     router.run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1; ip address flush dev eth0 scope global")
     router.run("ip address add 192.0.2.14/28 dev eth0; ip address add 2001:db8::2/64 dev eth0 nodad")
     for n in 1, 2, 3:
+        sh(f"ip link delete port{n}", check=False)
         router.namespaces.connect(f"eth{n}", f"02:00:00:00:01:0{n}", f"lan{n}", f"port{n}")
         router.run(f"ip link set eth{n} up; ip address add 192.0.2.{16 * n + 1}/28 dev eth{n}; ip address add 2001:db8:{n}::1/64 dev eth{n} nodad")
     start_routing(router, daemon, ROUTERS[daemon])
