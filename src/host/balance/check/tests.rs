@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, UdpSocket};
 
 use super::ask;
 use crate::balance::config::read;
@@ -47,12 +47,13 @@ async fn server(greeting: bool, texts: &'static [&'static str]) -> SocketAddr {
     address
 }
 
-async fn closed_port() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0")
-        .await
-        .unwrap()
-        .local_addr()
-        .unwrap()
+/// Reserves a port that refuses connections until a server with `SO_REUSEADDR` listens on it.
+fn closed_port() -> (TcpSocket, SocketAddr) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap();
+    (socket, address)
 }
 
 #[tokio::test]
@@ -64,7 +65,7 @@ async fn tcp_check_reports_connection_result() {
         CheckResult::Good(0)
     );
     assert_eq!(
-        run_check(closed_port().await, "TCP_CHECK { }").await,
+        run_check(closed_port().1, "TCP_CHECK { }").await,
         bad("connect: connection refused")
     );
 }
@@ -190,7 +191,8 @@ async fn udp_check_validates_reply() {
         CheckResult::Good(0),
         "the check passes without a reply"
     );
-    drop(socket);
+    // A closed socket would live on in a child that another test is spawning.
+    socket.connect(echo).await.unwrap();
     assert_eq!(
         run_check(silent, "UDP_CHECK { }").await,
         bad("connection refused")
@@ -317,7 +319,7 @@ async fn ssl_check_accepts_what_openssl_accepts() {
         ("v1", "-tls1_2 -cipher ECDHE-RSA-AES256-SHA384"),
         ("v1", "-tls1_2 -cipher AES256-GCM-SHA384"),
     ] {
-        let at = closed_port().await;
+        let (_reserved, at) = closed_port();
         let _server = shell(format!(
             "exec openssl s_server -quiet -www -accept {at} -cert {key}.pem -key {key}.key {options}"
         ));
