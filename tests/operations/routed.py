@@ -22,6 +22,7 @@ ROUTERS = {
     + " address-family ipv6 unicast\n"
     + "".join(f"  neighbor {it} activate\n" for it in PEERS[3:]),
 }
+ANNOUNCED = "ip -o address show lo; ip route show proto 179; ip -6 route show proto 179"
 ANSWER = """import socket
 s = socket.create_server(("", 7), family=socket.AF_INET6, dualstack_ipv6=True)
 while True:
@@ -87,6 +88,11 @@ class Client(threading.Thread):
             time.sleep(0.01)
 
 
+def kill_for_good(host):
+    host.run("""mkdir -p /run/systemd/system/systole.service.d; printf '[Service]\\nRestart=no\\nExecStopPost=\\n' > /run/systemd/system/systole.service.d/no.conf
+        systemctl daemon-reload; pkill -KILL -f '^[^ ]*systole (daemon|guard)'""")
+
+
 def run(router, cluster, daemon, router_daemon):
     for n, host in enumerate(cluster.hosts, 1):
         config = CONFIGS[daemon].replace("192.0.2.2", host.address).replace("192.0.2.1 ", f"192.0.2.{16 * n + 1} ")
@@ -98,19 +104,20 @@ def run(router, cluster, daemon, router_daemon):
         need("all sessions", lambda: router.output(count).strip() == "6", 200)
 
     def is_announced_once():
-        listings = [it.output("ip -o address show lo; ip route show proto 179; ip -6 route show proto 179") for it in cluster.hosts]
+        listings = [it.output(ANNOUNCED) for it in cluster.hosts]
         return all(sum(address in it for it in listings) == 1 and ask(address) for address in ADDRESSES.values())
 
     await_sessions()
     cluster.load("property stonith-enabled=false")
-    for name, address in ADDRESSES.items():
-        cluster.any.run(f"crm -w configure primitive {name} ocf:systole:IPaddr2 params ip={address} bgp={daemon} op monitor interval=2s")
+    cluster.any.run(f"crm -w configure primitive vip ocf:systole:IPaddr2 params ip={ADDRESSES['vip']} bgp={daemon} op monitor interval=2s")
+    cluster.any.run(f"crm -w configure primitive vip6 ocf:systole:IPaddr2 params ip={ADDRESSES['vip6']} bgp={daemon} lease=true op monitor interval=2s")
     signal = "pkill -{} -f '^[^ ]*systole '"
     faults = {
         "power cut": (Host.crash, Node.power_on),
         "cut cable": (lambda it: sh(f"ip link set {it.name} down"), lambda it: sh(f"ip link set {it.name} up")),
         "frozen daemon": (lambda it: it.run("pkill -STOP -f '^[^ ]*systole daemon'"), lambda it: it.run(signal.format("CONT"))),
         "frozen daemon and guard": (lambda it: it.run(signal.format("STOP")), lambda it: it.run(signal.format("CONT"))),
+        "killed daemon and guard": (kill_for_good, lambda it: it.run("rm /run/systemd/system/systole.service.d/no.conf; systemctl daemon-reload; systemctl start systole")),
         "stopped routing daemon": (lambda it: it.run(f"systemctl stop --no-block {daemon}"), lambda it: it.run(f"systemctl start {daemon}")),
     }
     for fault, (inject, repair) in faults.items():
@@ -123,6 +130,8 @@ def run(router, cluster, daemon, router_daemon):
             first = next(at for at, it in enumerate(client.answers) if it[1] != old.name)
             print(f"{daemon} behind {router_daemon}, {fault}, {address}: served after {client.answers[first][0] - began:.2f} s")
             assert not old.is_on or "routing" in fault or not old.succeeds(f"ping -c1 -W0.2 -I {address} {address}")
+            if "killed" in fault:
+                need("the withdrawal", lambda old=old, it=address: it not in old.output(ANNOUNCED), 5)
             if "routing" in fault:
                 assert "no BGP session" in " ".join(old.output("crm doctor").split())
             repair(old)

@@ -190,6 +190,7 @@ pub(crate) fn fill_address_message(message: &mut AddressMessage, new: &NewAddres
     attributes.retain(|a| !matches!(a, AddressAttribute::Broadcast(_)));
     attributes.extend(new.broadcast.map(AddressAttribute::Broadcast));
     attributes.extend(new.label.clone().map(AddressAttribute::Label));
+    attributes.extend(new.metric.map(AddressAttribute::RoutePriority));
     let mut flags = AddressFlags::empty();
     flags.set(AddressFlags::Nodad, new.nodad && new.ip.is_ipv6());
     flags.set(AddressFlags::Noprefixroute, new.noprefixroute);
@@ -252,6 +253,7 @@ fn parse_address(message: &AddressMessage) -> Option<AddressInfo> {
     let mut local = None;
     let mut label = None;
     let mut broadcast = None;
+    let mut metric = None;
     let mut flags = AddressFlags::from_bits_retain(u32::from(message.header.flags.bits()));
     for attribute in &message.attributes {
         match attribute {
@@ -260,6 +262,7 @@ fn parse_address(message: &AddressMessage) -> Option<AddressInfo> {
             AddressAttribute::Local(a) => local = Some(*a),
             AddressAttribute::Label(l) => label = Some(l.clone()),
             AddressAttribute::Broadcast(b) => broadcast = Some(*b),
+            AddressAttribute::RoutePriority(m) => metric = Some(*m),
             AddressAttribute::Flags(f) => flags = *f,
             _ => {}
         }
@@ -271,6 +274,7 @@ fn parse_address(message: &AddressMessage) -> Option<AddressInfo> {
         prefix: message.header.prefix_len,
         label,
         broadcast,
+        metric,
         // For IPv6, the kernel uses the `Secondary` bit to mean "temporary".
         secondary: ip.is_ipv4() && flags.contains(AddressFlags::Secondary),
         tentative: flags.contains(AddressFlags::Tentative),

@@ -42,6 +42,8 @@ pub struct AddressInfo {
     pub label: Option<String>,
     /// Broadcast address.
     pub broadcast: Option<Ipv4Addr>,
+    /// Metric of its prefix route.
+    pub metric: Option<u32>,
     /// Whether it is a secondary address, removed along with its subnet's primary.
     pub secondary: bool,
     /// Whether duplicate address detection is in progress.
@@ -85,6 +87,8 @@ pub struct NewAddress {
     pub label: Option<String>,
     /// Broadcast address.
     pub broadcast: Option<Ipv4Addr>,
+    /// Metric of its prefix route.
+    pub metric: Option<u32>,
     /// Preferred lifetime in seconds.
     pub preferred_s: Option<u32>,
     /// Valid lifetime in seconds, after which the kernel removes the address.

@@ -217,12 +217,12 @@ impl Helper {
         }
         drop(lock);
         // Even an address with a lifetime stays for up to four seconds; another node takes over sooner.
-        join_all(
-            expired
-                .iter()
-                .map(|param| agent::remove(&self.session, param)),
-        )
-        .await;
+        let remove = async |param: &VipParams| {
+            drop(agent::remove(&self.session, param).await);
+            // BIRD announces a routed address for as long as its marker exists.
+            drop((self.session.netlink.remove_marker_routes(param.address.ip)).await);
+        };
+        join_all(expired.iter().map(remove)).await;
         Ok(())
     }
 

@@ -85,6 +85,7 @@ pub(crate) fn start(
             Broadcast::Computed => broadcast_of(config.ip, placement.prefix),
             Broadcast::Given(_) | Broadcast::None => None,
         },
+        metric: None,
         preferred_s: config.preferred_s,
         valid_s: config.lease.then_some(INITIAL_LIFETIME_S),
         proto: config.proto,
@@ -120,6 +121,7 @@ pub(crate) fn stop(
             && let Some(lo) = snapshot.links.iter().find(|l| l.loopback)
         {
             steps.push(NetworkChange::Add(NewAddress {
+                metric: None,
                 link: lo.index,
                 ip: config.ip,
                 prefix: full_prefix(config.ip),
@@ -343,6 +345,7 @@ fn restore(address: &AddressInfo) -> NewAddress {
         prefix: address.prefix,
         label: address.label.clone(),
         broadcast: address.broadcast,
+        metric: address.metric,
         preferred_s: None,
         valid_s: None,
         proto: None,

@@ -30,7 +30,7 @@ pub(super) fn is_routed(env: &Env) -> bool {
 
 /// Returns the parameters of the address itself.
 fn with_placement(env: &Env) -> Env {
-    let placement = [("nic", "lo"), ("cidr_netmask", ""), ("lease", "false")];
+    let placement = [("nic", "lo"), ("cidr_netmask", "")];
     let mut env = env.clone();
     env.extend(placement.map(|(name, value)| (format!("OCF_RESKEY_{name}"), value.into())));
     env

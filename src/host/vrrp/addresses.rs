@@ -61,6 +61,7 @@ impl AddressManager {
             prefix,
             label: address.label.clone(),
             broadcast: address.broadcast,
+            metric: None,
             preferred_s: address.preferred_s,
             valid_s: None,
             proto: None,

@@ -113,6 +113,7 @@ fn loopback_address(lo: &LinkInfo, ip: IpAddr) -> NewAddress {
         prefix: if ip.is_ipv4() { 32 } else { 128 },
         label: None,
         broadcast: None,
+        metric: None,
         // Deprecate the address, so that new outgoing connections do not use it as their source.
         preferred_s: Some(0),
         valid_s: None,

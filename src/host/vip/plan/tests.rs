@@ -34,6 +34,7 @@ fn snapshot(text: &str) -> NetworkSnapshot {
                     .find_map(|w| w.strip_prefix("label="))
                     .map(str::to_owned),
                 broadcast: None,
+                metric: None,
                 secondary: words.contains(&"secondary"),
                 tentative: false,
                 dad_failed: words.contains(&"dadfailed"),
