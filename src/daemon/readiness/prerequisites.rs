@@ -13,7 +13,7 @@ use systole_admin::analysis::doctor::inspection::{find_program, required_program
 use systole_admin::analysis::readiness::Candidate;
 use systole_cluster::readiness::{Fault, FaultKind, UnitReport, inspect_units};
 use systole_host::health_check::HealthCheck;
-use systole_host::vip::RoutingDaemon;
+use systole_host::vip::{RoutingDaemon, RoutingFault};
 
 use crate::executor::agent::find::{self, AgentLookupError};
 use crate::executor::agent::{AgentEnvironment, systemd};
@@ -79,7 +79,7 @@ async fn check_sessions(agent_env: &AgentEnvironment, resources: &[&Candidate]) 
     }
     let (env, mut faults) = ([("PATH".into(), agent_env.path())].into(), Vec::new());
     for (daemon, ids) in routed {
-        if let Err(cause) = daemon.sessions(&env).await {
+        if let Err(RoutingFault::NoSession(cause)) = daemon.sessions(&env).await {
             faults.extend(
                 ids.iter()
                     .map(|id| Fault::new(FaultKind::Prerequisite, id, &cause)),

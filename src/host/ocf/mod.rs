@@ -31,7 +31,7 @@ pub use resource::{action_timeout, param, resource};
 pub(crate) use resource::{
     check_attribute_name, instance, is_enabled, is_recurring, remove_state, state_dir, write_state,
 };
-pub(crate) use tool::{run_tool, run_tool_within};
+pub(crate) use tool::{TOOL_TIMEOUT, call_tool, run_tool, run_tool_within};
 
 /// The environment of an action.
 pub type Env = BTreeMap<String, String>;

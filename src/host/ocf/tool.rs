@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Env;
 use crate::process::{ProcessExit, ProcessOutput, ProcessSpec, run_action};
 
-const TOOL_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TOOL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a cluster tool. Returns `None` unless it succeeds.
 pub(crate) async fn run_tool(env: &Env, name: &str, args: &[&str]) -> Option<ProcessOutput> {
@@ -15,6 +15,17 @@ pub(crate) async fn run_tool(env: &Env, name: &str, args: &[&str]) -> Option<Pro
 
 /// Like [`run_tool`], with a time limit of its own.
 pub(crate) async fn run_tool_within(
+    env: &Env,
+    name: &str,
+    args: &[&str],
+    limit: Duration,
+) -> Option<ProcessOutput> {
+    let output = call_tool(env, name, args, limit).await?;
+    (output.how == ProcessExit::Exited(0)).then_some(output)
+}
+
+/// Runs a tool, whatever comes of it. Returns `None` if it is not installed.
+pub(crate) async fn call_tool(
     env: &Env,
     name: &str,
     args: &[&str],
@@ -34,6 +45,5 @@ pub(crate) async fn run_tool_within(
     for (name, value) in env {
         spec = spec.env(name, value);
     }
-    let output = run_action(spec, std::future::pending()).await;
-    (output.how == ProcessExit::Exited(0)).then_some(output)
+    Some(run_action(spec, std::future::pending()).await)
 }

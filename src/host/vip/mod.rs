@@ -33,7 +33,7 @@ mod state_files;
 use crate::ocf;
 pub use plan::NO_CARRIER_HINT;
 pub use routed::SEQUENCE_PARAMETER;
-pub use routing_daemon::RoutingDaemon;
+pub use routing_daemon::{RoutingDaemon, RoutingFault};
 
 pub(crate) use in_process::InProcessAgent;
 pub(crate) use link_monitor::monitor as monitor_link_watcher;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::agent::{self, recovery};
 use super::duties::HelperScope;
 use super::param::{self, VipParams};
-use super::routing_daemon::RoutingDaemon;
+use super::routing_daemon::{RoutingDaemon, RoutingFault};
 use super::session::NetworkSession;
 use super::{NO_CARRIER_HINT, identity};
 use crate::clock::Mono;
@@ -93,8 +93,8 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
                 // Clients must not wait for the questions. Without a session, nobody sees the address.
                 offer(session, daemon, env, ip).await?;
                 plain("start").await?;
-                let sessions = require_sessions(daemon, env).await?;
-                require_announcement(daemon, env, ip, &sessions).await
+                let announced = await_announcement(daemon, env, ip).await;
+                announced.map_err(|fault| report_fault(env, &fault))
             }
             "migrate_to" => {
                 session.netlink.remove_marker_routes(ip).await?;
@@ -102,8 +102,15 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
             }
             "monitor" | "status" => {
                 plain(action).await?;
-                let sessions = require_sessions(daemon, env).await?;
-                require_announcement(daemon, env, ip, &sessions).await
+                match await_announcement(daemon, env, ip).await {
+                    Err(fault @ RoutingFault::NotAsked(..)) => {
+                        ocf::warn(&format!(
+                            "the announcement of {ip} was not checked: {fault}"
+                        ));
+                        Ok(OcfExit::OK)
+                    }
+                    result => result.map_err(|fault| report_fault(env, &fault)),
+                }
             }
             WATCH_ACTION => {
                 let has_session = async |_: &_, _: &_| daemon.sessions(env).await.is_ok();
@@ -115,11 +122,12 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
 }
 
 /// A missing session is treated like a lost carrier: it is tolerated as long, and its failure ends with it.
-async fn require_sessions(daemon: RoutingDaemon, env: &Env) -> Result<Vec<String>, OcfError> {
-    daemon.sessions(env).await.map_err(|cause| {
-        recovery(env).record_fault("lo");
-        OcfError::error(format!("{cause}; if it is configured, {NO_CARRIER_HINT}"))
-    })
+fn report_fault(env: &Env, fault: &RoutingFault) -> OcfError {
+    if let RoutingFault::Filtered(..) = fault {
+        return OcfError::error(fault.to_string());
+    }
+    recovery(env).record_fault("lo");
+    OcfError::error(format!("{fault}; if it is configured, {NO_CARRIER_HINT}"))
 }
 
 fn metric(sequence: u64) -> u32 {
@@ -143,20 +151,17 @@ async fn offer(
     Ok(())
 }
 
-async fn require_announcement(
+async fn await_announcement(
     daemon: RoutingDaemon,
     env: &Env,
     ip: IpAddr,
-    sessions: &[String],
-) -> Result<OcfExit, OcfError> {
+) -> Result<OcfExit, RoutingFault> {
     let began = Mono::now();
-    while !daemon.announces(env, ip, sessions).await {
+    // A session may end during the wait, which is no mistake in the filters.
+    while !(daemon.announces(env, ip, &daemon.sessions(env).await?)).await? {
         let waited_ms = Mono::now().since(began);
         if waited_ms > ANNOUNCEMENT_WAIT_MS {
-            return Err(OcfError::error(format!(
-                "{} does not announce {ip}; compare its filters with routed-addresses.md in the manual",
-                daemon.name()
-            )));
+            return Err(RoutingFault::Filtered(daemon.name(), ip));
         }
         tokio::time::sleep(Duration::from_millis(20 + waited_ms / 4)).await;
     }

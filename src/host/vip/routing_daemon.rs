@@ -6,7 +6,8 @@ use std::str::FromStr;
 use serde_json::Value;
 
 use crate::net::routed::host_prefix;
-use crate::ocf::{Env, run_tool};
+use crate::ocf::{Env, TOOL_TIMEOUT, call_tool};
+use crate::process::ProcessExit;
 
 /// The program that announces a routed address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,6 +16,22 @@ pub enum RoutingDaemon {
     Bird,
     /// FRRouting.
     Frr,
+}
+
+/// Why an address may not be announced.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RoutingFault {
+    /// The routing daemon has no session, or does not answer.
+    #[error("{0}")]
+    NoSession(String),
+    /// It has a session, and does not send this address.
+    #[error(
+        "{0} does not announce {1}; compare its filters with routed-addresses.md in the manual"
+    )]
+    Filtered(&'static str, IpAddr),
+    /// Its client could not run, which says nothing about the sessions.
+    #[error("failed to run {0}: {1}")]
+    NotAsked(&'static str, String),
 }
 
 impl FromStr for RoutingDaemon {
@@ -37,38 +54,59 @@ impl RoutingDaemon {
         }
     }
 
-    async fn ask(self, env: &Env, command: &str) -> Result<String, String> {
+    async fn ask(self, env: &Env, command: &str) -> Result<String, RoutingFault> {
         let (client, args) = match self {
             Self::Bird => ("birdc", vec!["-r", command]),
             Self::Frr => ("vtysh", vec!["-d", "bgpd", "-c", command]),
         };
-        let output = run_tool(env, client, &args).await;
-        let name = self.name();
-        let silent = || format!("there is no BGP session, because {name} does not answer {client}");
-        output.map(|it| it.stdout.text()).ok_or_else(silent)
+        let output = call_tool(env, client, &args, TOOL_TIMEOUT).await;
+        match output.map(|it| (it.how, it.stdout)) {
+            Some((ProcessExit::Exited(0), answer)) => Ok(answer.text()),
+            Some((ProcessExit::CannotExec(_, cause), _)) => {
+                Err(RoutingFault::NotAsked(client, cause))
+            }
+            Some((ProcessExit::Signaled(signal), _)) => Err(RoutingFault::NotAsked(
+                client,
+                format!("killed by signal {signal}"),
+            )),
+            _ => Err(RoutingFault::NoSession(format!(
+                "there is no BGP session, because {} does not answer {client}",
+                self.name()
+            ))),
+        }
     }
 
     /// Returns the names of the established sessions.
     ///
     /// # Errors
     /// Says why there is none.
-    pub async fn sessions(self, env: &Env) -> Result<Vec<String>, String> {
+    pub async fn sessions(self, env: &Env) -> Result<Vec<String>, RoutingFault> {
         let sessions = match self {
             Self::Bird => bird_sessions(&self.ask(env, "show protocols").await?),
             Self::Frr => frr_sessions(&self.ask(env, "show bgp summary json").await?),
         };
         match sessions.is_empty() {
-            true => Err(format!("{} has no established BGP session", self.name())),
+            true => Err(RoutingFault::NoSession(format!(
+                "{} has no established BGP session",
+                self.name()
+            ))),
             false => Ok(sessions),
         }
     }
 
     /// Whether this node's route to the address is sent over one of these sessions.
-    pub(super) async fn announces(self, env: &Env, ip: IpAddr, sessions: &[String]) -> bool {
+    pub(super) async fn announces(
+        self,
+        env: &Env,
+        ip: IpAddr,
+        sessions: &[String],
+    ) -> Result<bool, RoutingFault> {
         let prefix = format!("{ip}/{}", host_prefix(ip));
-        let has = async |command: String, word| {
-            let answer = self.ask(env, &command).await;
-            answer.is_ok_and(|it| it.contains(word))
+        let has = async |command: String, word| match self.ask(env, &command).await {
+            Ok(answer) => Ok(answer.contains(word)),
+            // `birdc` fails for a route that it does not have.
+            Err(RoutingFault::NoSession(_)) => Ok(false),
+            Err(fault) => Err(fault),
         };
         if self == Self::Frr {
             let family = if ip.is_ipv4() { "ipv4" } else { "ipv6" };
@@ -78,11 +116,11 @@ impl RoutingDaemon {
         let channel = if ip.is_ipv4() { "master4" } else { "master6" };
         for session in sessions {
             let command = format!("show route {prefix} table {channel} export '{session}'");
-            if has(command, "blackhole").await {
-                return true;
+            if has(command, "blackhole").await? {
+                return Ok(true);
             }
         }
-        false
+        Ok(false)
     }
 }
 
@@ -105,6 +143,16 @@ fn frr_sessions(summary: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_client_that_cannot_run_says_nothing_about_sessions() {
+        let dir = tempfile::tempdir().unwrap();
+        let env = [("PATH".to_owned(), dir.path().display().to_string())].into();
+        let sessions = async || RoutingDaemon::Bird.sessions(&env).await;
+        std::assert_matches!(sessions().await, Err(RoutingFault::NoSession(_)));
+        std::fs::write(dir.path().join("birdc"), "").unwrap();
+        std::assert_matches!(sessions().await, Err(RoutingFault::NotAsked("birdc", _)));
+    }
 
     #[test]
     fn only_established_sessions_count() {
