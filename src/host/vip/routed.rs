@@ -44,27 +44,30 @@ fn parse(env: &Env) -> Result<(RoutingDaemon, VipParams), OcfError> {
     );
     let prefix = host_prefix(param.address.ip);
     param.address.prefix = Some(prefix);
-    let fixed = [
-        ("nic", "lo"),
-        ("cidr_netmask", &prefix.to_string()),
-        ("drain", "0"),
-    ];
+    let fixed = [("cidr_netmask", &*prefix.to_string()), ("drain", "0")];
     for (name, value) in fixed {
         if ocf::param(env, name).is_some_and(|it| it.trim() != value) {
             let cause = format!("parameter {name}: must be {value} with bgp; remove it");
             return Err(OcfError::config(cause));
         }
     }
-    match ["network_namespace", "lvs_support"].map(|it| (it, ocf::param(env, it))) {
-        [(name, Some(_)), _] | [_, (name, Some(_))] => Err(OcfError::config(format!(
+    // Without `nic`, an agent that ignores `bgp` finds no interface, and cannot start the address unchecked.
+    let unsupported = ["nic", "network_namespace", "lvs_support"];
+    match unsupported.iter().find(|it| ocf::param(env, it).is_some()) {
+        Some(name) => Err(OcfError::config(format!(
             "parameter {name}: not supported with bgp; remove it"
         ))),
-        _ => Ok((daemon, param)),
+        None => Ok((daemon, param)),
     }
 }
 
 pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
-    let (parsed, env) = (parse(env), &with_placement(env));
+    let mut configured = env.clone();
+    if action == WATCH_ACTION {
+        // The stop that has spawned the watcher has added it.
+        configured.remove("OCF_RESKEY_nic");
+    }
+    let (parsed, env) = (parse(&configured), &with_placement(env));
     // Only what may be running matters to a stop or a probe.
     if action == "stop" || (matches!(action, "monitor" | "status") && ocf::is_probe(env)) {
         let Some(param) = identity::find(env) else {
@@ -182,7 +185,7 @@ mod tests {
         assert_eq!(cause("cidr_netmask", "128"), None);
         for (name, value) in [
             ("bgp", "true"),
-            ("nic", "eth0"),
+            ("nic", "lo"),
             ("cidr_netmask", "64"),
             ("drain", "5"),
             ("lvs_support", "1"),
