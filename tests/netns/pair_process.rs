@@ -45,6 +45,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "pair_process::unicast_needs_no_interface",
         unicast_needs_no_interface,
     ),
+    (
+        "pair_process::password_follows_the_quotes_of_the_peer",
+        password_follows_the_quotes_of_the_peer,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -352,5 +356,28 @@ fn unicast_needs_no_interface() {
     std::thread::sleep(ELECTION);
     assert_eq!(lab.address_holds("host2", VIP), []);
     lab.crash("host1").unwrap();
+    await_holders(&lab, &["host2"]);
+}
+
+/// host1 is the preferred master, and sends its password without quotes as `ea75f568` does.
+fn password_follows_the_quotes_of_the_peer() {
+    let lab = lab_of(2, false);
+    let conf = |password: &str| {
+        instance(&format!(
+            "authentication {{\nauth_type PASS\nauth_pass {password}\n}}"
+        ))
+        .replace("version 3\nadvert_int 0.3\n", "")
+    };
+    start(&lab, "host2", &conf("'morethaneight'"));
+    await_holders(&lab, &["host2"]);
+    start(&lab, "host1", &conf("morethaneight"));
+    await_holders(&lab, &["host1"]);
+    // Now host2 must be heard in turn.
+    write(
+        &lab,
+        "host1",
+        &conf("morethaneight").replace("priority 150", "priority 50"),
+    );
+    shell(&lab, "host1", &format!("{START} --reload"));
     await_holders(&lab, &["host2"]);
 }

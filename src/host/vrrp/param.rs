@@ -73,6 +73,8 @@ pub(super) struct VrrpParams {
     pub(super) ttl_accepted: (u8, u8),
     pub(super) auth: Auth,
     pub(super) ah_password: Option<String>,
+    /// The same two for a password in single quotes, without them. A peer may read it that way.
+    unquoted: Option<(Auth, Option<String>)>,
     /// Checksum variant; with `None`, the speaker uses the same variant as its peers.
     pub(super) checksum: Option<Checksum>,
     pub(super) trusts_master: bool,
@@ -143,7 +145,10 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
         2 => Version::V2,
         _ => Version::V3,
     };
-    let (auth, ah_password) = parse_auth(&raw, version == Version::V2 && is_v4)?;
+    let (password, has_auth) = (raw.text("auth_pass"), version == Version::V2 && is_v4);
+    let (auth, ah_password) = parse_auth(&raw, password, has_auth)?;
+    let unquoted = password.and_then(|it| it.strip_prefix('\'')?.strip_suffix('\''));
+    let unquoted = unquoted.and_then(|it| parse_auth(&raw, Some(it), has_auth).ok());
     let multicast_ttl = if peers.is_empty() { 255 } else { 0 };
     Ok(VrrpParams {
         interface: interface.to_owned(),
@@ -185,6 +190,7 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
         checks_sender: raw.boolean("check_unicast_src", false)?,
         auth,
         ah_password,
+        unquoted,
         checksum: match raw.text("checksum") {
             None | Some("auto") => None,
             Some("pseudo") => Some(Checksum::Pseudo),
@@ -287,15 +293,24 @@ impl VrrpParams {
         !self.accept && self.priority != u8::MAX
     }
 
+    /// Returns the authentication and the password for AH.
+    pub(super) fn credentials(&self, is_unquoted: bool) -> (Auth, Option<&str>) {
+        match self.unquoted.as_ref().filter(|_| is_unquoted) {
+            Some((auth, password)) => (*auth, password.as_deref()),
+            None => (self.auth, self.ah_password.as_deref()),
+        }
+    }
+
     /// Returns the expected properties of peers' adverts.
-    pub(super) fn expected_advert(&self) -> ExpectedAdvert {
+    pub(super) fn expected_advert(&self, is_unquoted: bool) -> ExpectedAdvert {
+        let (auth, ah_password) = self.credentials(is_unquoted);
         ExpectedAdvert {
             version: self.version,
             vrid: self.vrid,
             interval_ms: self.interval_ms,
             addresses: self.addresses.iter().map(|a| a.ip).collect(),
-            auth: self.auth,
-            ah_password: self.ah_password.clone(),
+            auth,
+            ah_password: ah_password.map(str::to_owned),
             peers: self.peers.clone(),
             checks_sender: self.checks_sender,
             ttl: self.ttl_accepted,
@@ -323,8 +338,11 @@ fn parse_sync_group(raw: &RawParams<'_>) -> Result<Vec<String>, OcfError> {
     }
 }
 
-fn parse_auth(raw: &RawParams<'_>, is_possible: bool) -> Result<(Auth, Option<String>), OcfError> {
-    let password = raw.text("auth_pass");
+fn parse_auth(
+    raw: &RawParams<'_>,
+    password: Option<&str>,
+    is_possible: bool,
+) -> Result<(Auth, Option<String>), OcfError> {
     let kind = raw
         .text("auth_type")
         .map(str::to_ascii_lowercase)

@@ -75,6 +75,8 @@ pub(super) struct Speaker<O> {
     interface: Option<InterfaceState>,
     /// Checksum variant for outgoing adverts.
     checksum_variant: Checksum,
+    /// Whether the peer omits the single quotes of the password, so that this speaker must too.
+    is_unquoted: bool,
     /// The addresses that this speaker has added, with their interface indexes. They outlast
     /// `interface`, which a fault closes.
     held: Vec<(u32, VirtualAddress)>,
@@ -155,6 +157,7 @@ impl<O: SpeakerOwner> Speaker<O> {
             was_master: false,
             machine: Machine::new(param.settings(unknown)),
             checksum_variant: param.checksum.unwrap_or(Checksum::Pseudo),
+            is_unquoted: false,
             env,
             param,
             validator: AdvertValidator::default(),
@@ -555,7 +558,6 @@ impl<O: SpeakerOwner> Speaker<O> {
     }
 
     async fn receive_adverts(&mut self) {
-        let expected = self.param.expected_advert();
         loop {
             let Some(interface) = &mut self.interface else {
                 return;
@@ -568,7 +570,16 @@ impl<O: SpeakerOwner> Speaker<O> {
                 continue;
             }
             let sequence = datagram.seal.as_ref().map_or(0, |header| header.sequence);
-            match self.validator.check_advert(&datagram, &expected) {
+            let mut check = |is_unquoted| {
+                let expected = self.param.expected_advert(is_unquoted);
+                self.validator.check_advert(&datagram, &expected)
+            };
+            let checked = check(self.is_unquoted).or_else(|dropped| {
+                let advert = check(!self.is_unquoted).map_err(|_| dropped)?;
+                self.is_unquoted = !self.is_unquoted;
+                Ok(advert)
+            });
+            match checked {
                 Ok(None) => {}
                 Ok(Some(advert)) => {
                     interface.socket.follow_sequence(sequence);
@@ -719,15 +730,15 @@ impl<O: SpeakerOwner> Speaker<O> {
     fn advertise(&mut self, priority: u8) {
         self.counters.advert_sent += 1;
         self.counters.pri_zero_sent += u64::from(priority == 0);
+        let (auth, password) = self.param.credentials(self.is_unquoted);
         let advert = Advert {
             version: self.param.version,
             vrid: self.param.vrid,
             priority,
             interval_ms: self.param.interval_ms,
             addresses: self.param.addresses.iter().map(|a| a.ip).collect(),
-            auth: self.param.auth,
+            auth,
         };
-        let password = self.param.ah_password.as_deref();
         if let Some(interface) = &mut self.interface
             && let Err(error) = interface
                 .socket
