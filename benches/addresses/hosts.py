@@ -69,6 +69,11 @@ class Host:
         command = ["pgrep", "--ns", str(self.pid), "--nslist", "pid", "-f", pattern]
         return [int(pid) for pid in subprocess.run(command, capture_output=True, check=False).stdout.split()]
 
+    def run_time(self, pattern: str) -> float:
+        """Returns the CPU seconds of the matching processes' threads. Unlike `usage`, it is not sampled."""
+        threads = (it for pid in self.processes(pattern) for it in Path(f"/proc/{pid}/task").glob("*/schedstat"))
+        return sum(int(it.read_text().split()[0]) for it in threads) / 1e9
+
     def usage(self, pattern: str, children: bool = False) -> tuple[float, float]:
         """Returns the CPU seconds of the matching processes, or of their ended children, and their MiB (PSS)."""
         fields = slice(15, 17) if children else slice(13, 15)

@@ -61,12 +61,12 @@ def prepare(args: Namespace, hosts: list[Host]) -> None:
 
 
 def deploy(args: Namespace, hosts: list[Host], count: int, more: str = "") -> None:
-    """Runs or imports a keepalived.conf with one instance and 0.1 s adverts. The first host is preferred."""
+    """Runs or imports a keepalived.conf with one instance. The first host is preferred."""
     first, *others = (f"{address(n)}/16\n" for n in range(count))
     for host, priority in zip(hosts, (150, 100), strict=False):
         (host.directory / f"{host.name}.conf").write_text(
             f"vrrp_instance VI {{\nversion 3\ninterface eth1\nvirtual_router_id 51\npriority {priority}\n"
-            f"advert_int 0.1\nvirtual_ipaddress {{\n{first}}}\n"
+            f"advert_int {args.advert}\nvirtual_ipaddress {{\n{first}}}\n"
             f"virtual_ipaddress_excluded {{\n{''.join(others)}}}\n}}\n{more}"
         )
         if args.pair:
@@ -260,9 +260,24 @@ def hold(args: Namespace, hosts: list[Host]) -> str:
     return f"{client.moves()} moves, fenced: {fenced}, longest gap {1000 * client.outage():.0f} ms; per host {costs}"
 
 
+def idle(args: Namespace, hosts: list[Host]) -> str:
+    """CPU time and memory of each host with one address and no client, during --seconds."""
+    prepare(args, hosts)
+    if args.pair:
+        hosts = hosts[:2]
+        deploy(args, hosts, 1)
+    else:
+        configure(hosts[0], f"primitive vip ocf:systole:IPaddr2 params ip={address(0)} op monitor interval=10s")
+    time.sleep(20)
+    before = [it.run_time(EVERYTHING) for it in hosts]
+    time.sleep(args.seconds)
+    used = [1000 * (it.run_time(EVERYTHING) - first) / args.seconds for it, first in zip(hosts, before, strict=True)]
+    return ", ".join(f"{ms:.1f} ms/s and {it.usage(EVERYTHING)[1]:.0f} MiB" for it, ms in zip(hosts, used, strict=True))
+
+
 def main() -> int:
     """Measures each program in a network namespace of its own."""
-    scenarios = {it.__name__: it for it in (failover, servers, starts, hold, scale, busy, notice, churn)}
+    scenarios = {it.__name__: it for it in (failover, servers, starts, hold, idle, scale, busy, notice, churn)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("scenario", choices=scenarios, help=" ".join(f"{k}: {v.__doc__}" for k, v in scenarios.items()))
     parser.add_argument("programs", nargs="+", metavar="PROGRAM")
@@ -272,6 +287,7 @@ def main() -> int:
     parser.add_argument("--during", choices=["start", "stop", "promote", "monitor"], help="the unrelated action")
     parser.add_argument("--profile", help="timing profile")
     parser.add_argument("--lease", type=int, default=250, help="address-lease in ms; 0 sets none")
+    parser.add_argument("--advert", type=float, default=0.1, help="VRRP advert interval in seconds")
     parser.add_argument("--busy", type=int, default=0, help="busy processes per core")
     parser.add_argument("--loss", type=int, default=0, help="packet loss between nodes, in percent")
     for name, default in {"count": 1, "nodes": 3, "rounds": 5, "seconds": 30}.items():
