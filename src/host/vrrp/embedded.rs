@@ -2,8 +2,9 @@
 
 use std::io;
 
+use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::spawn_local;
 
 pub(crate) use super::control::Counters;
 use super::control::{self, PendingRequest, SpeakerRequest, SpeakerResponse};
@@ -69,20 +70,27 @@ pub(crate) struct Elections(mpsc::UnboundedSender<Job>);
 impl Elections {
     pub(crate) fn start(log: fn(&str)) -> io::Result<Self> {
         let (jobs, mut queued) = mpsc::unbounded_channel::<Job>();
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
+        let (started, outcome) = std::sync::mpsc::channel();
         std::thread::Builder::new()
             .name("vrrp".into())
             .spawn(move || {
+                // A `LocalSet` would cost two more system calls at each wake-up.
+                let runtime = match Builder::new_current_thread()
+                    .enable_all()
+                    .build_local(LocalOptions::default())
+                {
+                    Ok(runtime) => runtime,
+                    Err(error) => return drop(started.send(error)),
+                };
+                drop(started);
                 speaker::prioritize_thread(log);
-                LocalSet::new().block_on(&runtime, async {
+                runtime.block_on(async {
                     while let Some(job) = queued.recv().await {
                         spawn_local(job.run());
                     }
                 });
             })?;
-        Ok(Self(jobs))
+        outcome.recv().map_or(Ok(Self(jobs)), Err)
     }
 
     /// Starts a speaker with an agent's environment. With `is_master`, it skips the election.

@@ -47,11 +47,9 @@ impl BootTimer {
         };
         while crate::clock::boot_us() < at_us {
             timerfd_settime(&self.0, TimerfdTimerFlags::ABSTIME, &timer)?;
-            let mut ready = self.0.readable().await?;
-            // This may be a stale expiry; the loop checks the clock.
-            let mut count = [0; 8];
-            let _ = rustix::io::read(&self.0, &mut count);
-            ready.clear_ready();
+            // Setting the timer has reset its count, so it needs no read. This may be a stale
+            // expiry; the loop checks the clock.
+            self.0.readable().await?.clear_ready();
         }
         Ok(())
     }
