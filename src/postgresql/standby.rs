@@ -71,7 +71,7 @@ fn repair(instance: &mut Instance) -> Result<Report> {
     if let Some(record) = &record {
         check_identity(instance, &status.system_id, record)?;
     }
-    if status.is_receiver_hung {
+    if status.is_receiver_hung && stays_hung(instance)? {
         server::stop(instance.paths(), Duration::ZERO)?;
         return Err("is restarted, because its WAL receiver hung".into());
     }
@@ -99,6 +99,13 @@ fn repair(instance: &mut Instance) -> Result<Report> {
         .is_some_and(|it| it.has_raised_limits);
     report.replica.pending_restart = status.pending_restart || has_raised_limits;
     Ok(report)
+}
+
+/// A step of the wall clock looks like a long silence too. A live receiver then reconnects when a reload wakes it.
+fn stays_hung(instance: &Instance) -> Result<bool> {
+    server::reload(instance.paths())?;
+    let status = instance.await_status(PATIENCE, |it| !it.is_receiver_hung)?;
+    Ok(status.is_receiver_hung)
 }
 
 /// Whether the directory is on a timeline, or needs a log, that the primary's history may not have.
