@@ -386,6 +386,10 @@ fn is_stopping(paths: &Paths) -> bool {
     text.lines().any(|it| it.trim() == "stopping")
 }
 
+fn waits_for_disk(pid: Pid) -> bool {
+    fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(|it| it.contains("\nState:\tD"))
+}
+
 fn processes(paths: &Paths) -> Vec<Pid> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let names = entries.filter_map(|it| it.file_name().into_string().ok());
@@ -412,8 +416,9 @@ pub(crate) fn stop(paths: &Paths, limit: Duration) -> Result<()> {
             // It may have exited meanwhile.
             let _ = kill_process(pid, signal);
             let has_ended = || postmaster(paths).is_none().then_some(());
-            // A server that hangs does not even begin its shutdown.
-            let has_begun = || has_ended().or(is_stopping(paths).then_some(()));
+            // A server that hangs does not even begin its shutdown. A slow disk only delays it.
+            let has_begun =
+                || has_ended().or((is_stopping(paths) || waits_for_disk(pid)).then_some(()));
             if poll(limit.min(Duration::from_secs(2)), has_begun).is_some() {
                 poll(limit, has_ended);
             }
