@@ -26,6 +26,8 @@ pub struct NewDatabase {
     pub name: String,
     /// The addresses that follow the primary, each with an optional prefix length.
     pub ips: Vec<String>,
+    /// The routing daemon that announces them.
+    pub bgp: Option<String>,
     /// The agent's parameters, without the password.
     pub params: Vec<(&'static str, String)>,
 }
@@ -61,7 +63,7 @@ impl NewDatabase {
                 "primitive {id} {}\ncolocation {id}-with-primary inf: {id} {name}:Promoted\n\
                  order {id}-after-promote Mandatory: {name}:promote {id}:start symmetrical=false\n\
                  order {id}-after-demote Mandatory: {name}:demote {id}:stop symmetrical=false\n",
-                address(ip)?
+                address(ip, self.bgp.as_deref())?
             );
         }
         Ok(text)
@@ -169,6 +171,7 @@ mod tests {
         let database = NewDatabase {
             name: "db".into(),
             ips: vec!["192.0.2.100".into(), "2001:db8::1/64".into()],
+            bgp: None,
             params: vec![("settings", "a=1; b=2".into())],
         };
         let mut session = ConfigSession::new(Cib::empty());

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::Deserialize;
+use systole_host::vip::RoutingDaemon;
 use systole_protocol::readiness::FaultKind;
 
 use super::fencing::missing_fence_device_warning;
@@ -48,6 +49,8 @@ pub struct NewService {
     /// The virtual IP addresses, each with an optional prefix length.
     #[serde(default)]
     pub ips: Vec<String>,
+    /// The routing daemon that announces the addresses: `bird` or `frr`.
+    pub bgp: Option<String>,
     /// The health check of the last unit: an HTTP or TCP URL, or a program.
     pub check: Option<String>,
     /// The device of a file system that is mounted first.
@@ -70,6 +73,7 @@ impl NewService {
             .iter()
             .flat_map(|(name, all)| all.iter().map(move |it| (*name, it)));
         let single = [
+            ("bgp", &self.bgp),
             ("check", &self.check),
             ("device", &self.device),
             ("directory", &self.directory),
@@ -91,9 +95,14 @@ impl NewService {
         if self.units.is_empty() && (self.ips.is_empty() || self.check.is_some()) {
             return Err(mistake("the service has no unit".into()).with_hint("name one with --unit"));
         }
+        if self.bgp.is_some() && self.ips.is_empty() {
+            return Err(
+                mistake("there is no address to announce".into()).with_hint("name one with --ip")
+            );
+        }
         let mut members = Vec::from_iter(self.file_system()?);
         for (at, ip) in self.ips.iter().enumerate() {
-            members.push((numbered("ip", at), address(ip)?));
+            members.push((numbered("ip", at), address(ip, self.bgp.as_deref())?));
         }
         for (at, unit) in self.units.iter().enumerate() {
             let check = self.check.as_deref().filter(|_| at + 1 == self.units.len());
@@ -204,7 +213,7 @@ pub(super) fn numbered(part: &str, at: usize) -> String {
     }
 }
 
-pub(super) fn address(text: &str) -> Result<String, Failure> {
+pub(super) fn address(text: &str, bgp: Option<&str>) -> Result<String, Failure> {
     let (ip, prefix) = text
         .split_once('/')
         .map_or((text, None), |(ip, prefix)| (ip, Some(prefix)));
@@ -219,8 +228,19 @@ pub(super) fn address(text: &str) -> Result<String, Failure> {
         Some(Ok(length)) if lengths.contains(&length) => format!(" cidr_netmask={length}"),
         Some(_) => return Err(invalid()),
     };
+    let placement = match bgp {
+        None => prefix,
+        Some(daemon) => {
+            daemon.parse::<RoutingDaemon>().map_err(mistake)?;
+            if !prefix.is_empty() && !text.ends_with(&format!("/{}", lengths.end())) {
+                return Err(mistake(format!("{text} is announced as a host route"))
+                    .with_hint(format!("write it as {ip}")));
+            }
+            format!(" bgp={}", value_text(daemon))
+        }
+    };
     Ok(format!(
-        "ocf:systole:IPaddr2 params ip={ip}{prefix} op monitor interval=5s"
+        "ocf:systole:IPaddr2 params ip={ip}{placement} op monitor interval=5s"
     ))
 }
 
@@ -424,6 +444,20 @@ mod tests {
     }
 
     #[test]
+    fn routed_addresses_name_their_daemon() {
+        let service = NewService {
+            ips: vec!["192.0.2.100/32".into()],
+            bgp: Some("bird".into()),
+            ..shop()
+        };
+        let statements = service.statements().unwrap();
+        assert!(
+            statements.contains("params ip=192.0.2.100 bgp=bird op"),
+            "{statements}"
+        );
+    }
+
+    #[test]
     fn mistakes_are_named() {
         let storage = |it: &mut NewService| {
             (it.device, it.directory, it.fstype) = (
@@ -432,7 +466,12 @@ mod tests {
                 Some("xfs".into()),
             )
         };
-        let cases: [(fn(&mut NewService), &str); 6] = [
+        let cases: [(fn(&mut NewService), &str); 8] = [
+            (|it| it.bgp = Some("quagga".into()), "neither bird nor frr"),
+            (
+                |it| it.bgp = Some("frr".into()),
+                "announced as a host route",
+            ),
             (|it| it.name = "my shop".into(), "not a valid name"),
             (
                 |it| it.ips[0] = "192.0.2.100/33".into(),

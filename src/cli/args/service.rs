@@ -45,6 +45,9 @@ pub struct ServiceArgs {
     /// A virtual IP address; may be repeated
     #[arg(long = "ip", value_name = "ADDRESS[/PREFIX]")]
     pub ips: Vec<String>,
+    /// Announce the addresses through this routing daemon
+    #[arg(long, value_name = "bird|frr", requires = "ips")]
+    pub bgp: Option<String>,
     /// The health check of the last unit: http://..., https://..., tcp://ADDRESS:PORT or /PROGRAM
     #[arg(long, value_name = "URL")]
     pub check: Option<String>,

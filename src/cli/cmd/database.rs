@@ -40,6 +40,7 @@ pub(super) fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
     let database = NewDatabase {
         name: name.to_owned(),
         ips: args.ips,
+        bgp: args.bgp,
         params,
     };
     let mut notes = database.add_to(&mut session)?;

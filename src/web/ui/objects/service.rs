@@ -26,6 +26,7 @@ fn requested(form: &FormFields) -> Option<NewService> {
         name: text("name")?,
         units: words("units"),
         ips: words("ips"),
+        bgp: text("bgp"),
         check: text("check"),
         device: text("device"),
         directory: text("directory"),
@@ -72,6 +73,7 @@ pub(super) fn handle_request(context: &PageContext, form: &FormFields) -> PageRe
         (field("name", locale.service_name(), "shop"))
         (field("units", locale.service_units(), "shop.service nginx.service"))
         (field("ips", locale.service_addresses(), "192.0.2.100/24"))
+        (field("bgp", locale.service_routing_daemon(), "bird, frr"))
         (field("check", locale.service_check(), "http://localhost:8080/health"))
     };
     let storage = html! {

@@ -17,6 +17,7 @@ texts! {
     service_name { en "Name of the service" de "Name des Dienstes" zh "服务名称" }
     service_units { en "Units, in start order" de "Units in Startreihenfolge" zh "单元（按启动顺序）" }
     service_addresses { en "Virtual IP addresses" de "Virtuelle IP-Adressen" zh "虚拟 IP 地址" }
+    service_routing_daemon { en "Routing daemon (optional)" de "Routing-Daemon (optional)" zh "路由守护进程（可选）" }
     service_check { en "Health check" de "Zustandsprüfung" zh "健康检查" }
     service_storage { en "File system (optional)" de "Dateisystem (optional)" zh "文件系统（可选）" }
     service_device { en "Device" de "Gerät" zh "设备" }
