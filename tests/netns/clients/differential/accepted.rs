@@ -1,4 +1,4 @@
-//! The intended differences. Each is a row of a table in `docs/pacemaker-differences.md`.
+//! The intended differences. Each is a row of a table in `docs/reference/compatibility.md`.
 
 use std::collections::BTreeSet;
 
@@ -810,7 +810,7 @@ pub(super) fn find(difference: &Difference, context: &Context<'_>) -> Option<&'s
 
 /// Checks that the page's table has exactly the accepted differences, with their variables.
 pub(super) fn check_page() {
-    let page = include_str!("../../../../docs/pacemaker-differences.md");
+    let page = include_str!("../../../../docs/reference/compatibility.md");
     let (_, section) = page.split_once(HEADING).expect("the page has the heading");
     let lines = section.lines().take_while(|line| !line.starts_with("## "));
     let rows = lines.filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
