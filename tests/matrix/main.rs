@@ -1,5 +1,6 @@
 //! The failure matrix: one dependency of the packaged daemon fails on hosts that boot systemd, and
-//! the services' own writes show what the cluster did. See "Failure matrix" in docs/testing.md.
+//! the services' own writes show what the cluster did. See "Failure matrix" in
+//! docs/reference/test-methods.md.
 //!
 //! | Variable | Effect |
 //! |---|---|
