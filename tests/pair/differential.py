@@ -16,6 +16,7 @@ from namespaces import within
 from network import Network
 
 KEEPALIVED = os.environ.get("KEEPALIVED", "keepalived")
+# keepalived 2.3.3 disables a script whose path has a symbolic link, such as /bin.
 CHECKS = """global_defs {
 script_user root
 }
@@ -29,11 +30,11 @@ timeout 10
 fall 2
 }
 vrrp_script slow {
-script "/bin/sh -c 'sleep 2; test ! -e /run/slow'"
+script "/usr/bin/dash -c 'sleep 2; test ! -e /run/slow'"
 timeout 10
 }
 vrrp_script hung {
-script "/bin/sleep 500"
+script "/usr/bin/sleep 500"
 interval 600
 }
 track_file f {
