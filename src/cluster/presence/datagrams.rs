@@ -1,13 +1,12 @@
-//! Heartbeats as UDP datagrams. After a network interruption, TCP waits for its retransmission
-//! timer or for a new handshake, whereas a datagram gets through at once. Whenever the previous
-//! heartbeat is unanswered, the next one is sent as a datagram as well as over TCP. Where UDP is
-//! blocked, heartbeats still work over TCP alone.
+//! Heartbeats as UDP datagrams. They cost less than TCP, and get through at once after a network
+//! interruption, where TCP waits for its retransmission timer or for a new handshake. A heartbeat
+//! also goes over TCP unless the previous datagram was answered, so UDP may be blocked.
 //!
 //! The keys are exported from a TLS connection between the same two nodes, and remain valid after
 //! that connection closes, for as long as they are in use. A datagram is the session id, a counter,
 //! and the message sealed with ChaCha20-Poly1305.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -199,17 +198,20 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
     }
 }
 
-/// Sends a response to every address from which the node sent a heartbeat datagram.
-pub(super) fn send_response(to: NodeId, response: &LeaseResponse) {
+/// Sends a response to every address from which the node sent a heartbeat datagram. Returns whether
+/// there was one.
+pub(super) fn send_response(to: NodeId, response: &LeaseResponse) -> bool {
     SESSIONS.with_borrow_mut(|sessions| {
+        let mut is_sent = false;
         for session in sessions.values_mut().filter(|session| session.node == to) {
             if let Some((socket, address)) = session.reply_to.take()
                 && let Some(datagram) = session.cipher.seal(response)
             {
-                let _ = socket.try_send_to(&datagram, address);
+                is_sent |= socket.try_send_to(&datagram, address).is_ok();
             }
         }
-    });
+        is_sent
+    })
 }
 
 /// The heartbeat sender's side of a session. Each new connection replaces the session.
@@ -219,6 +221,8 @@ pub(super) struct Client(Rc<RefCell<Option<ClientSession>>>);
 struct ClientSession {
     socket: Rc<UdpSocket>,
     cipher: Rc<RefCell<Cipher>>,
+    /// Whether a response has arrived since the last heartbeat.
+    is_answered: Rc<Cell<bool>>,
     reader: AbortHandle,
 }
 
@@ -242,6 +246,8 @@ impl Client {
         socket.connect(address).await?;
         let cipher = Rc::new(RefCell::new(Cipher::pair(secret).0));
         let (from, opener) = (Rc::clone(&socket), Rc::clone(&cipher));
+        let is_answered = Rc::new(Cell::new(false));
+        let answered = Rc::clone(&is_answered);
         let reader = tokio::task::spawn_local(async move {
             let mut buffer = [0; MAX_DATAGRAM_BYTES + 32];
             loop {
@@ -249,9 +255,9 @@ impl Client {
                 let length = from.recv(&mut buffer).await.unwrap_or(0);
                 let response: Option<LeaseResponse> =
                     opener.borrow_mut().open(&mut buffer[..length]);
-                if let Some(response) = response
-                    && events.send(response.event(to)).await.is_err()
-                {
+                let Some(response) = response else { continue };
+                answered.set(true);
+                if events.send(response.event(to)).await.is_err() {
                     return;
                 }
             }
@@ -259,18 +265,20 @@ impl Client {
         self.0.replace(Some(ClientSession {
             socket,
             cipher,
+            is_answered,
             reader: reader.abort_handle(),
         }));
         Ok(())
     }
 
-    /// Sends a heartbeat, if there is a session.
-    pub(super) fn send(&self, request: &LeaseRequest) {
-        if let Some(connected) = &*self.0.borrow()
-            && let Some(datagram) = connected.cipher.borrow_mut().seal(request)
-        {
-            let _ = connected.socket.try_send(&datagram);
-        }
+    /// Sends a heartbeat, if there is a session. Returns whether it is likely to arrive, because the
+    /// previous one was answered.
+    pub(super) fn send(&self, request: &LeaseRequest) -> bool {
+        self.0.borrow().as_ref().is_some_and(|session| {
+            let was_answered = session.is_answered.take();
+            let datagram = session.cipher.borrow_mut().seal(request);
+            datagram.is_some_and(|it| session.socket.try_send(&it).is_ok()) && was_answered
+        })
     }
 }
 

@@ -180,7 +180,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
             }
             let runtime = match tokio::runtime::Builder::new_current_thread()
                 .enable_all()
-                .build()
+                .build_local(tokio::runtime::LocalOptions::default())
             {
                 Ok(runtime) => runtime,
                 Err(e) => {
@@ -192,8 +192,8 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
                     return;
                 }
             };
-            let local = tokio::task::LocalSet::new();
-            local.block_on(&runtime, async move {
+            // Waking the future of `block_on` costs two system calls, and waking a task none.
+            let task = runtime.spawn_local(async move {
                 let listeners = LeaseListeners::new(settings.tls.clone(), events.clone(), opened);
                 tokio::task::spawn_local(listeners.maintain(settings.listen.clone()));
                 let adopting = links::adopt(adopted_in, settings.tls.clone(), events.clone());
@@ -209,6 +209,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
                 )
                 .await;
             });
+            drop(runtime.block_on(task));
         })?;
     Ok((handle, effects_out))
 }

@@ -1,10 +1,11 @@
 //! Lease protocol connections. A node connects to each address of the leader or of the voters, and
-//! these nodes accept the connections. Requests and responses are sent over all connections, so the
+//! these nodes accept the connections. Requests and responses are sent over all networks, so the
 //! loss of one network does not delay any renewal. The state machine discards duplicates.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
@@ -23,19 +24,28 @@ use crate::terms::NodeId;
 /// Retry interval for listening on an unavailable address.
 const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The voter's end of a connection.
+struct Incoming {
+    responses: mpsc::Sender<LeaseResponse>,
+    /// Whether a request has arrived on it since its last response.
+    has_request: Cell<bool>,
+}
+
 thread_local! {
     /// Open incoming connections, by node.
-    static INCOMING: RefCell<BTreeMap<NodeId, Vec<mpsc::Sender<LeaseResponse>>>> =
+    static INCOMING: RefCell<BTreeMap<NodeId, Vec<Rc<Incoming>>>> =
         const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Sends a response to a node over all its open connections.
+/// Sends a response to a node. Beside a datagram, it goes only over the connections in use.
 pub(super) fn send_response(to: NodeId, response: &LeaseResponse) {
-    datagrams::send_response(to, response);
+    let has_datagram = datagrams::send_response(to, response);
     INCOMING.with_borrow(|incoming| {
         for connection in incoming.get(&to).into_iter().flatten() {
-            // If the connection is stalled, drop this response. The next response supersedes it.
-            let _ = connection.try_send(response.clone());
+            if connection.has_request.take() || !has_datagram {
+                // If the connection is stalled, drop this response. The next response supersedes it.
+                let _ = connection.responses.try_send(response.clone());
+            }
         }
     });
 }
@@ -198,8 +208,11 @@ async fn serve(
     let session = secret.map(|secret| SessionGuard::new(&secret, node, &certificate, revision));
     let (mut read, mut write) = tokio::io::split(stream);
     let (response_sender, mut responses) = mpsc::channel::<LeaseResponse>(8);
-    let own_sender = response_sender.clone();
-    INCOMING.with_borrow_mut(|incoming| incoming.entry(node).or_default().push(response_sender));
+    let own = Rc::new(Incoming {
+        responses: response_sender,
+        has_request: Cell::new(false),
+    });
+    INCOMING.with_borrow_mut(|incoming| incoming.entry(node).or_default().push(Rc::clone(&own)));
     let writing = async {
         while let Some(response) = responses.recv().await {
             write_frame(&mut write, &response).await?;
@@ -220,6 +233,7 @@ async fn serve(
                     request.sender()
                 )));
             }
+            own.has_request.set(true);
             if events.send(request.event()).await.is_err() {
                 return Ok(());
             }
@@ -239,7 +253,7 @@ async fn serve(
     }
     INCOMING.with_borrow_mut(|incoming| {
         if let Some(paths) = incoming.get_mut(&node) {
-            paths.retain(|path| !path.same_channel(&own_sender));
+            paths.retain(|path| !Rc::ptr_eq(path, &own));
         }
     });
     result

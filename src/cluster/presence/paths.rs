@@ -45,7 +45,7 @@ struct LaneSelector {
 }
 
 impl LaneSelector {
-    /// One in this many heartbeats uses both lanes regardless, to keep the second connection open.
+    /// One in this many heartbeats uses both lanes regardless, to keep the connections open.
     const KEEPALIVE_EVERY: u64 = 10;
 
     fn select_for_heartbeat(&mut self, number: u64) -> &'static [Lane] {
@@ -113,8 +113,11 @@ impl HeartbeatPaths {
             fits && (*link_generation == generation || overlap)
         });
         let lanes = self.lanes.entry(to).or_default();
-        let is_unanswered = lanes.waiting.is_some();
-        for lane in lanes.select_for_heartbeat(request.0.number) {
+        let (is_unanswered, lanes) = (
+            lanes.waiting.is_some(),
+            lanes.select_for_heartbeat(request.0.number),
+        );
+        for lane in lanes {
             for address in &addresses {
                 let link = self.links.entry((to, *address, generation, *lane));
                 let link = link.or_insert_with(|| {
@@ -122,11 +125,12 @@ impl HeartbeatPaths {
                     let timeouts = (self.io_timeout, lane.unacked_timeout());
                     links::spawn_link(to, *address, tls, timeouts, events)
                 });
-                if is_unanswered {
-                    link.datagrams.send(request);
+                let will_arrive =
+                    (*lane == Lane::First || is_unanswered) && link.datagrams.send(request);
+                if !will_arrive || lanes.len() > 1 {
+                    // A stalled link drops the heartbeat; the next one supersedes it.
+                    let _ = link.stream.try_send(request.clone());
                 }
-                // A stalled link drops the heartbeat; the next one supersedes it.
-                let _ = link.stream.try_send(request.clone());
             }
         }
         for ((node, _, link_generation, _), link) in &self.links {
