@@ -34,6 +34,26 @@ struct Systole {
     command: Command,
 }
 
+/// The groups of `systole --help`.
+const GROUPS: &cli::args::CommandGroups = &[
+    (
+        "Setup commands",
+        &["demo", "init", "token", "join", "pair", "migrate"],
+    ),
+    (
+        "Everyday commands",
+        &["crm", "maintain", "web", "stop", "backup"],
+    ),
+    (
+        "Recovery commands",
+        &["continue-alone", "force-quorum", "restore", "set-address"],
+    ),
+    (
+        "Node commands",
+        &["daemon", "keepalived", "remote", "check-settings", "sbd"],
+    ),
+];
+
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run the cluster daemon on this node
@@ -351,13 +371,14 @@ fn dispatch() -> ExitCode {
     {
         return ExitCode::from(code);
     }
-    let command = match Systole::try_parse() {
-        Ok(systole) => systole.command,
-        Err(error) => {
-            let exit = cli::entry::report_usage_error(&error);
-            return ExitCode::from(u8::try_from(exit.0).unwrap_or(1));
-        }
-    };
+    let command =
+        match cli::args::parse_grouped::<Systole>(&Vec::from_iter(std::env::args_os()), GROUPS) {
+            Ok(systole) => systole.command,
+            Err(error) => {
+                let exit = cli::entry::report_usage_error(&error);
+                return ExitCode::from(u8::try_from(exit.0).unwrap_or(1));
+            }
+        };
     match command {
         Command::Daemon(d) => daemon::run(&daemon::Options {
             dir: d.dir.dir,

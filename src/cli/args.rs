@@ -11,6 +11,7 @@ mod cluster;
 mod configure;
 mod crmsh;
 mod crmsh_forms;
+mod groups;
 mod lazy;
 mod migration;
 mod operate;
@@ -22,12 +23,30 @@ pub use crmsh::{
     HistoryArgs, HistoryCommand, MaintenanceCommand, RaCommand, SecretArgs, SiteCommand, TraceArgs,
 };
 pub(crate) use crmsh_forms::rewrite_crmsh_forms;
+pub use groups::{CommandGroups, parse_grouped};
 pub use lazy::LazySubcommand;
 pub use migration::{ImportArgs, WatchArgs};
 pub use operate::{
     ApplyArgs, CibCommand, CommitArgs, ConfirmFencingArgs, DoctorArgs, DrillArgs, UndoArgs,
 };
 pub use service::{ServiceArgs, ServiceCommand};
+
+/// The groups of `crm --help`.
+pub(crate) const CRM_GROUPS: &CommandGroups = &[
+    (
+        "Everyday commands",
+        &["status", "service", "resource", "node", "maintenance"],
+    ),
+    (
+        "Configuration commands",
+        &["configure", "apply", "undo", "verify", "cib", "ra"],
+    ),
+    (
+        "Troubleshooting commands",
+        &["doctor", "explain", "drill", "history", "report"],
+    ),
+    ("Migration commands", &["import", "watch"]),
+];
 
 /// The crm shell.
 #[derive(Debug, Parser)]

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use clap::{Parser, error::ErrorKind};
+use clap::error::ErrorKind;
 
 use crate::{
     access::{open_cluster, resolve_shadow_cib},
@@ -85,7 +85,10 @@ fn run_crm(words: &[String]) -> CrmExit {
     }
     let parse = |words: Vec<String>| {
         let words = std::iter::once("crm".to_owned()).chain(words);
-        CrmArgs::try_parse_from(words)
+        crate::args::parse_grouped::<CrmArgs>(
+            &Vec::from_iter(words.map(Into::into)),
+            crate::args::CRM_GROUPS,
+        )
     };
     let crm = match rewrite_crmsh_forms(words).and_then(parse) {
         Ok(parsed) => parsed,

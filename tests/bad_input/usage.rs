@@ -29,8 +29,8 @@ pub(crate) fn help(_: &Lab) {
 
 /// The commands that a help text lists.
 fn commands_in(help: &str) -> Vec<String> {
-    let listed = help.split("Commands:\n").nth(1).unwrap_or_default();
-    let lines = listed.lines().take_while(|line| !line.is_empty());
+    let lists = help.split("ommands:\n").skip(1);
+    let lines = lists.flat_map(|it| it.lines().take_while(|line| !line.is_empty()));
     let names = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     names
         .filter(|name| !name.is_empty() && *name != "help")

@@ -37,7 +37,11 @@ impl Help {
         for paragraph in lines.split(|line| line.is_empty()) {
             match paragraph {
                 [] => {}
-                ["Commands:", rest @ ..] => help.commands.extend(entries(rest)),
+                [heading, rest @ ..]
+                    if *heading == "Commands:" || heading.ends_with(" commands:") =>
+                {
+                    help.commands.extend(entries(rest))
+                }
                 ["Arguments:" | "Options:", rest @ ..] => help.arguments.extend(entries(rest)),
                 [first, ..] if first.starts_with("Usage:") => help.usage = paragraph.join("\n"),
                 _ if help.about.is_empty() => help.about = paragraph.join(" "),
