@@ -134,7 +134,8 @@ enum Command {
     #[command(after_help = "Examples:\n  systole backup /root/cluster.backup\n  \
         systole backup --dir /mnt/var/lib/systole /root/cluster.backup\n  \
         systole backup --verify /root/cluster.backup\n\n\
-        The file contains passwords in clear text and is readable only by its owner.")]
+        The file contains passwords. It is encrypted with a passphrase, for which the command asks.\n\
+        Without a terminal or --passphrase-file, it is in clear text, and readable only by its owner.")]
     Backup(daemon::BackupArgs),
     /// Load the configuration and secrets of a backup into the running cluster
     #[command(

@@ -16,7 +16,7 @@ use super::CommitArgs;
          configure load update FILE.\n\nNODE=FILE assigns a keepalived.conf to a node; without \
          NODE, the node is taken from its router_id or its @ lines.\nWith --mixed, the cluster \
          runs VRRP with hosts that still run keepalived. Import again without it once the \
-         last\nhost has joined; the addresses do not move.\n\nExamples:\n  crm import \
+         last\nhost has joined; that interrupts the addresses briefly.\n\nExamples:\n  crm import \
          /etc/corosync/corosync.conf /var/lib/pacemaker/cib/cib.xml\n  crm import \
          lb1=keepalived-lb1.conf lb2=keepalived-lb2.conf > cluster.crm\n  crm import --mixed \
          lb1=keepalived-lb1.conf lb2=keepalived-lb2.conf --apply\n  crm import keepalived.conf \

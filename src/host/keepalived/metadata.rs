@@ -320,8 +320,8 @@ pub(super) const ROUTES: OcfMetadata = OcfMetadata {
 pub(super) const MAIL: OcfMetadata = OcfMetadata {
     name: "alert_mail",
     short: "Sends cluster events by email",
-    long: "Sends each cluster event by email to the recipient address, through the local sendmail \
-           or an SMTP server.",
+    long: "Sends problems, or the events that the alert selects, by email to the recipient address, \
+           through the local sendmail or an SMTP server.",
     parameters: &[
         parameter(
             "email_sender",

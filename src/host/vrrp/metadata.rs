@@ -334,8 +334,8 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Script to run on becoming master",
-        "Command line run on the node where the speaker becomes master. Scripts run one at a \
-         time, in event order. Quotes preserve spaces; no shell is involved.",
+        "Command line run on the node where the speaker becomes master. Scripts start in event \
+         order, and each waits up to 2 s for the previous one. Quotes preserve spaces; no shell is involved.",
     ).reloadable(),
     parameter(
         "notify_backup",
