@@ -65,7 +65,7 @@ mod stop;
 mod supervisor;
 mod systemd_unit;
 mod token;
-mod voter_replacement;
+mod voter_selection;
 #[cfg(test)]
 #[path = "../../tests/support/wait.rs"]
 mod wait;

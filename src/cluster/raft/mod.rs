@@ -61,7 +61,7 @@ pub mod two_node;
 mod two_node_driver;
 mod type_config;
 mod types;
-mod voter_replacement;
+mod voter_selection;
 mod wake_order;
 mod write_order;
 
@@ -88,4 +88,4 @@ pub use types::{
     Level, Member, MemberRole, Outcome, Timing, TokenRecord, Transport, TransportError, WriteBody,
     WriteResponse,
 };
-pub use voter_replacement::{ObservedMember, next_voter_replacement};
+pub use voter_selection::{ObservedMember, next_voter_replacement};
