@@ -254,6 +254,7 @@ impl InitArgs {
         let spec = rpc::JoinTokenSpec {
             kind: rpc::JoinTokenKind::Reusable,
             role: MemberRole::Voter,
+            keeps_vote: false,
             valid_s: token::parse_lifetime_s(self.token_valid.as_deref().unwrap_or("1h"))?,
         };
         Ok(Some((secret, spec)))

@@ -64,8 +64,8 @@ pub(super) struct Router {
     pub(super) write_member_list: notifications::MemberListWriter,
     /// Loop iteration counter, watched by the supervisor.
     pub(super) steps: Arc<AtomicU64>,
-    /// When to check next for permanently lost voters.
-    pub(super) voter_check_at: Mono,
+    /// Paces the leader's choice of voters.
+    pub(super) voter_selection: crate::voter_selection::VoterSelection,
     pub(super) incidents: crate::incidents::IncidentRecorder,
     /// Notifies the reload handler that the daemon may restart.
     pub(super) reload: Option<oneshot::Sender<()>>,
@@ -399,7 +399,7 @@ impl Router {
         if self.raft.withdrawable_fencing().is_some() {
             self.step(Event::PeerReturned).await;
         }
-        self.check_voter_replacement(Mono::now());
+        self.select_voters(Mono::now());
         self.guard.probe();
         self.poll_watchdog().await;
         self.poll_gate().await;

@@ -297,7 +297,7 @@ impl Service {
             self.check_removal(node).await?;
         }
         if let AdminRequest::SetRole { node, role } = &request
-            && !role.runs_resources()
+            && role.is_some_and(|it| !it.runs_resources())
         {
             self.check_may_become_witness(node).await?;
         }

@@ -27,9 +27,10 @@ pub struct TokenArgs {
     /// Node directory
     #[arg(long, env = "SYSTOLE_DIR", global = true)]
     dir: Option<PathBuf>,
-    /// Role of the new node: voter, learner (runs resources, does not vote) or witness (only votes)
-    #[arg(long, default_value = "voter")]
-    role: MemberRole,
+    /// Role of the new node: voter, learner (runs resources, does not vote) or witness (only votes).
+    /// With auto, the cluster makes it a voter or a learner, so that five nodes vote
+    #[arg(long, default_value = "auto", value_parser = ["auto", "voter", "learner", "witness"])]
+    role: String,
     /// How long the token is valid. Default: 1h, or 90d for an API token
     #[arg(long, value_name = "SPAN")]
     valid: Option<String>,
@@ -117,8 +118,13 @@ struct GeneratedToken<'a> {
 }
 
 impl TokenArgs {
+    /// Returns the role that the operator has assigned; `None` for `auto`.
+    fn assigned_role(&self) -> Option<MemberRole> {
+        self.role.parse().ok()
+    }
+
     fn has_creation_options(&self) -> bool {
-        self.role != MemberRole::Voter
+        self.assigned_role().is_some()
             || self.valid.is_some()
             || self.remote.is_some()
             || self.short
@@ -127,10 +133,14 @@ impl TokenArgs {
     }
 
     fn create(&self) -> Result<String, Failure> {
-        let (role, short) = (self.role, self.short);
+        let (role, short) = (
+            self.assigned_role().unwrap_or(MemberRole::Voter),
+            self.short,
+        );
+        let keeps_vote = self.assigned_role() == Some(MemberRole::Voter);
         let valid_s = parse_lifetime_s(self.valid.as_deref().unwrap_or("1h"))?;
         let remote = self.remote.as_deref().map(NodeName::from);
-        if !self.reusable && !self.json {
+        if !self.reusable && !self.json && !keeps_vote {
             // The daemons of all releases understand this request.
             let request = AdminRequest::Token {
                 role,
@@ -151,6 +161,7 @@ impl TokenArgs {
         let spec = JoinTokenSpec {
             kind,
             role,
+            keeps_vote,
             valid_s,
         };
         let created = self.call_for_one(JoinTokenRequest::Create { spec, short })?;
@@ -209,6 +220,7 @@ fn format_table(tokens: &[JoinTokenInfo]) -> String {
     let lines = tokens.iter().map(|token| {
         let admits = match (&token.remote, token.role) {
             (Some(name), _) => format!("remote node {name}"),
+            (None, _) if token.automatic => "auto".to_owned(),
             (None, role) => role.map(|role| role.to_string()).unwrap_or_default(),
         };
         let uses = match token.reusable {

@@ -381,14 +381,14 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Waits until all hosts vote. A host that has joined is a learner until it has caught up.
+    /// Waits until all hosts vote, or five of them. A host that has joined is a learner until it has caught up.
     pub(super) fn await_all_voting(&self, limit_ms: u64) -> Result<(), ClusterError> {
         let names = self.lab.names();
         self.wait("all hosts to be voters", limit_ms, || {
             let status = self.crm(&names[0], &["cluster", "status", "--json"]);
             let status: serde_json::Value =
                 serde_json::from_str(&status.unwrap_or_default()).unwrap_or_default();
-            status["more"]["voters"].as_array().map(Vec::len) == Some(names.len())
+            status["more"]["voters"].as_array().map(Vec::len) == Some(names.len().min(5))
         })
     }
 

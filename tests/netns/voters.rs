@@ -38,6 +38,8 @@ fn learner_replaces_a_lost_voter() {
         vote(&[1, 2, 3]);
         anywhere(&["configure", "property", "voter-replace-after=3s"]);
         stage.lab.crash("host3").unwrap();
+        // The cluster never changes an assigned role.
+        anywhere(&["cluster", "role", "host4", "auto"]);
         vote(&[1, 2, 4]);
         let status = stage.cluster.crm("host1", &["cluster", "status"]).unwrap();
         assert!(status.contains("3 host3 (learner)"), "{status}");

@@ -1,7 +1,9 @@
-//! `crm cluster role` turns running nodes into witnesses and back.
+//! The cluster chooses its voters, and `crm cluster role` assigns roles to running nodes.
+
+use serde_json::Value;
 
 use crate::backup::rejected;
-use crate::loopback::{Cluster, free_addresses};
+use crate::loopback::{Cluster, Node, free_addresses};
 
 /// Returns the nodes on which the resource has its state file.
 fn active_on(cluster: &Cluster) -> Vec<usize> {
@@ -97,4 +99,92 @@ fn node_that_joined_as_a_witness_signs_certificates_after_its_promotion() {
         cluster.say(4, &format!("crm cluster role n{n} witness"));
     }
     cluster.say(5, &join(5, &cluster.say(4, "token")));
+}
+
+/// Waits until Raft's voters, as node `n` knows them, are these, and the roles agree.
+#[track_caller]
+fn await_voters(cluster: &Cluster, n: usize, wanted: &[u64]) {
+    cluster.eventually(&format!("{wanted:?} vote"), |c| {
+        let text = c.run(n, &["crm", "cluster", "status", "--json"]).1;
+        let status: Value = serde_json::from_str(&text).unwrap_or_default();
+        let members = status["members"].as_array().into_iter().flatten();
+        let voting = members.filter(|it| it["role"] != "learner");
+        status["more"]["voters"] == Value::from(wanted) && voting.map(|it| &it["id"]).eq(wanted)
+    });
+}
+
+#[test]
+fn votes_move_away_from_nodes_that_stop_or_fail() {
+    let mut cluster = Cluster::empty().with_nodes(1);
+    cluster.say(1, "crm configure property stonith-enabled=false");
+    cluster = cluster.with_nodes(7);
+    await_voters(&cluster, 8, &[1, 2, 3, 4, 5]);
+
+    // A majority of the voters, among them the first leader.
+    let running = &cluster;
+    std::thread::scope(|scope| {
+        for n in 1..=3 {
+            scope.spawn(move || running.say(n, "stop --yes"));
+        }
+    });
+    await_voters(&cluster, 8, &[4, 5, 6, 7, 8]);
+
+    for n in 1..=2 {
+        cluster.daemons[n - 1].wait().expect("the daemon exits");
+        cluster.daemon(n);
+        cluster.await_ready(n);
+    }
+    cluster.say(8, "crm cluster role n1 learner");
+    cluster.daemons[3].kill().expect("the signal is sent");
+    await_voters(&cluster, 8, &[2, 5, 6, 7, 8]);
+    assert!(
+        cluster
+            .say(8, "crm cluster status")
+            .contains("Assigned roles: n1\n")
+    );
+
+    cluster.say(8, "crm configure property voter-replace-after=5s");
+    cluster.say(8, "crm node attribute n1 set fault-domain elsewhere");
+    cluster.say(8, "crm cluster role n1 auto");
+    cluster.eventually("n1 votes for its fault domain", |c| {
+        let status = c.run(8, &["crm", "cluster", "status"]).1;
+        status.contains("n1 (voter)") && status.matches("(voter)").count() == 5
+    });
+}
+
+#[test]
+fn default_token_admits_voters_up_to_five_and_an_explicit_one_always() {
+    let node = Node::start();
+    let default = node.ok("token --reusable");
+    let voter = node.ok("token --role voter");
+    let listed = node.ok("token list");
+    assert!(
+        listed.contains("  auto") && listed.contains("  voter"),
+        "{listed}"
+    );
+    let addresses = free_addresses(9);
+    let join = |n: usize, token: &str| {
+        let home = node.dir.path().join(format!("n{n}"));
+        let (home, address, token) = (home.display(), &addresses[n - 2], token.trim());
+        node.ok(&format!(
+            "join --dir {home} --name n{n} --address {address} {token}"
+        ));
+    };
+    std::thread::scope(|scope| {
+        for n in 2..=9 {
+            let (join, default) = (&join, &default);
+            scope.spawn(move || join(n, default));
+        }
+    });
+    let read =
+        || -> Value { serde_json::from_str(&node.ok("crm cluster status --json")).expect("JSON") };
+    let status = read();
+    for (id, member) in (1..).zip(status["members"].as_array().expect("members")) {
+        assert_eq!(member["role"], if id <= 5 { "voter" } else { "learner" });
+        assert_eq!(status["more"]["role_origins"][id.to_string()], "automatic");
+    }
+    join(10, &voter);
+    let status = read();
+    assert_eq!(status["members"][9]["role"], "voter");
+    assert_eq!(status["more"]["role_origins"]["10"], "assigned");
 }

@@ -40,8 +40,9 @@ pub enum ClusterCommand {
     Role {
         /// The node
         node: String,
-        /// Its new role
-        #[arg(value_parser = ["voter", "learner", "witness"])]
+        /// Its new role, which the cluster then never changes; or auto, to let the cluster make it a
+        /// voter or a learner
+        #[arg(value_parser = ["auto", "voter", "learner", "witness"])]
         role: String,
     },
     /// Change the addresses of a node: one per network, the preferred one first

@@ -24,11 +24,8 @@ pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Token(words) => run_bootstrap_command(&["token"], words.words),
         ClusterCommand::Remove { node, how } => remove(shell, &node, &how),
         ClusterCommand::Role { node, role } => {
-            let role = match role.as_str() {
-                "learner" => MemberRole::Learner,
-                "witness" => MemberRole::Witness,
-                _ => MemberRole::Voter,
-            };
+            // The parser allows only roles and `auto`.
+            let role = role.parse::<MemberRole>().ok();
             shell.request_and_print(AdminRequest::SetRole { node, role })
         }
         ClusterCommand::SetAddress {
@@ -186,6 +183,17 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
             out.push_str(&format!(
                 "      certificate {number}, valid until {until}{outdated}\n"
             ));
+        }
+    }
+    for (origin, label) in [
+        ("assigned", "Assigned roles"),
+        ("inherited", "Roles from an earlier release"),
+    ] {
+        let origins = &status.more["role_origins"];
+        let members = (status.members.iter()).filter(|it| origins[it.id.to_string()] == origin);
+        let names: Vec<&str> = members.map(|it| it.name.as_str()).collect();
+        if !names.is_empty() && status.members.len() > 1 {
+            out.push_str(&format!("{label}: {}\n", names.join(", ")));
         }
     }
     if let Some(text) = status.more["two_node"]["text"].as_str() {

@@ -43,6 +43,7 @@ mod reads;
 mod records;
 mod repair;
 mod replica;
+mod role_record;
 pub mod rollback;
 mod runtime;
 #[cfg(any(debug_assertions, feature = "simulation"))]
@@ -76,6 +77,7 @@ pub use level_upgrade::UPGRADE_STEP;
 #[doc(hidden)]
 pub use ownership::EXECUTOR_CLIENTS;
 pub use quorum_override::{is_quorum_overridden, override_quorum, resume_quorum_override};
+pub use role_record::RoleOrigin;
 pub use state::{State, voting_members};
 pub use store::{Identity, Store};
 pub use systole_protocol::raft::{AffectedObject, ObjectChangeKind};
@@ -88,4 +90,6 @@ pub use types::{
     Level, Member, MemberRole, Outcome, Timing, TokenRecord, Transport, TransportError, WriteBody,
     WriteResponse,
 };
-pub use voter_selection::{ObservedMember, next_voter_replacement};
+pub use voter_selection::{
+    MemberHealth, ObservedMember, RoleChange, TARGET_VOTERS, awaits_successor, next_role_change,
+};

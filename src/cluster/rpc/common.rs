@@ -7,7 +7,7 @@ use super::authorise::AccessGrant;
 use super::join_tokens::{self, JOIN_TOKENS_CALL, JoinTokenKind, JoinTokenSpec};
 use super::{
     AdminRequest, AdminResponse, CallDecodeError, Caller, CertificateSummary, ClusterStatus, Error,
-    JoinToken, Keyring, NodeConfig, Peers, UnconfirmedChangeInfo,
+    JoinToken, Keyring, NodeConfig, Peers, UnconfirmedChangeInfo, roles,
 };
 use crate::cib;
 use crate::clock;
@@ -15,7 +15,7 @@ use crate::counts;
 use crate::lifecycle::VoteRemoval;
 use crate::raft::rollback::{self, Dependents};
 use crate::raft::{
-    self, ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State, WriteBody,
+    ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State, WriteBody,
     WriteResponse,
 };
 use crate::terms::{CrmExit, NodeId, NodeName};
@@ -251,37 +251,15 @@ impl CommonAdminHandler {
     }
 
     async fn remove_member(&self, node: &str) -> Result<AdminResponse, Error> {
-        self.remove_vote(node, VoteRemoval::Remove).await
-    }
-
-    async fn set_role(&self, node: &str, role: MemberRole) -> Result<AdminResponse, Error> {
-        if !role.votes() {
-            return self.remove_vote(node, VoteRemoval::Demote).await;
-        }
         let id = find_member(&*self.raft.barrier().await?, node)?;
-        self.change_cluster(ClusterChange::SetRole { id, role })
-            .await
+        roles::remove_vote(&self.raft, id, VoteRemoval::Remove).await?;
+        Ok(AdminResponse::Done)
     }
 
-    /// Checks that quorum survives, and checks again if another change of the voters comes first.
-    async fn remove_vote(&self, node: &str, removal: VoteRemoval) -> Result<AdminResponse, Error> {
-        loop {
-            let state = self.raft.barrier().await?;
-            let id = find_member(&state, node)?;
-            self.check_majority_without(&state, id).await?;
-            let response = raft::remove_vote(&self.raft, &state, id, removal).await?;
-            if response.outcome.exit() != CrmExit::OLD {
-                return Ok(to_admin_response(&response));
-            }
-        }
-    }
-
-    async fn check_majority_without(&self, state: &State, id: NodeId) -> Result<(), Error> {
-        let checked = self.raft.check_majority_without(state, id).await;
-        checked.map_err(|error| Error::Refused {
-            exit: CrmExit::UNSAFE,
-            message: error.to_string(),
-        })
+    async fn set_role(&self, node: &str, role: Option<MemberRole>) -> Result<AdminResponse, Error> {
+        let id = find_member(&*self.raft.barrier().await?, node)?;
+        roles::set_role(&self.raft, id, role).await?;
+        Ok(AdminResponse::Done)
     }
 
     fn list_history(&self, last: usize) -> AdminResponse {
@@ -472,6 +450,7 @@ fn single_use_spec((role, remote): (MemberRole, Option<NodeName>), valid_s: u64)
     JoinTokenSpec {
         kind: remote.map_or(JoinTokenKind::SingleUse, JoinTokenKind::Remote),
         role,
+        keeps_vote: false,
         valid_s,
     }
 }

@@ -366,8 +366,9 @@ impl JoinHandler {
         self.signing_ca(&raft.local())?;
         // A pre-shared token exists before the first member does.
         require_founded(&raft.local())?;
+        let hash = JoinToken::hash(&join_request.secret);
         let join = ClusterChange::Join {
-            hash: JoinToken::hash(&join_request.secret),
+            hash: hash.clone(),
             now_s: clock::wall_s(),
             name: join_request.name,
             addresses: join_request.addresses,
@@ -383,6 +384,7 @@ impl JoinHandler {
                 });
             }
         };
+        super::roles::settle_role(raft, id, &hash).await?;
         let state = raft.barrier().await?;
         let role = state
             .members

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::ShortCode;
 use super::{AdminRequest, CommonAdminHandler, Error, JoinToken, Question, tls};
 use crate::clock;
-use crate::raft::{ClusterChange, MemberRole, Raft, TokenRecord};
+use crate::raft::{ClusterChange, MemberRole, Raft, RoleOrigin, State, TokenRecord, WriteResponse};
 use crate::terms::{CrmExit, NodeName};
 
 /// The name of the admin call.
@@ -25,6 +25,10 @@ pub struct JoinTokenSpec {
     pub kind: JoinTokenKind,
     /// The role of a member that joins with the token.
     pub role: MemberRole,
+    /// Whether an operator has asked for a voter. Otherwise the cluster decides whether a member
+    /// with the role `Voter` votes.
+    #[serde(default)]
+    pub keeps_vote: bool,
     /// The lifetime in seconds. It is capped at 30 days.
     pub valid_s: u64,
 }
@@ -72,6 +76,10 @@ pub struct JoinTokenInfo {
     pub id: String,
     /// The role of a member that joins with it; `None` for a remote node's token.
     pub role: Option<MemberRole>,
+    /// Whether the cluster chooses that member's role. `role` then applies only while there are
+    /// fewer than five voters.
+    #[serde(default)]
+    pub automatic: bool,
     /// The remote node that it enrolls.
     pub remote: Option<NodeName>,
     /// Whether it admits any number of members.
@@ -83,11 +91,13 @@ pub struct JoinTokenInfo {
     pub token: Option<String>,
 }
 
-impl From<&TokenRecord> for JoinTokenInfo {
-    fn from(record: &TokenRecord) -> Self {
+impl JoinTokenInfo {
+    fn new(state: &State, record: &TokenRecord) -> Self {
         Self {
             id: token_id(record.secret_hash()),
             role: record.remote.is_none().then_some(record.role),
+            automatic: record.remote.is_none()
+                && origin_of_role(state, record) == RoleOrigin::Automatic,
             remote: record.remote.clone(),
             reusable: record.is_reusable(),
             expires_s: record.expires_s,
@@ -100,6 +110,14 @@ impl From<&TokenRecord> for JoinTokenInfo {
 /// authenticates the cluster to the holder of a short token.
 fn token_id(hash: &str) -> String {
     tls::fingerprint(hash.as_bytes())[..ID_LENGTH].to_owned()
+}
+
+/// Returns who decides the role of a member that joins with this token.
+pub(super) fn origin_of_role(state: &State, token: &TokenRecord) -> RoleOrigin {
+    match token.role == MemberRole::Voter && !state.is_voter_token(&token_id(token.secret_hash())) {
+        true => RoleOrigin::Automatic,
+        false => RoleOrigin::Assigned,
+    }
 }
 
 impl JoinTokenSpec {
@@ -136,7 +154,8 @@ impl CommonAdminHandler {
                 let (state, now_s) = (self.raft.barrier().await?, clock::wall_s());
                 let tokens = state.tokens.values();
                 let usable = tokens.filter(|it| it.used.is_none() && now_s < it.expires_s);
-                let mut usable: Vec<JoinTokenInfo> = usable.map(JoinTokenInfo::from).collect();
+                let mut usable: Vec<JoinTokenInfo> =
+                    usable.map(|it| JoinTokenInfo::new(&state, it)).collect();
                 usable.sort_by_key(|it| it.expires_s);
                 Ok(usable)
             }
@@ -153,7 +172,7 @@ impl CommonAdminHandler {
                 let hash = record.hash.clone();
                 commit(&self.raft, ClusterChange::DropToken { hash }).await?;
                 tracing::info!("join token {id} was revoked");
-                Ok(vec![record.into()])
+                Ok(vec![JoinTokenInfo::new(&state, record)])
             }
         }
     }
@@ -177,7 +196,7 @@ impl CommonAdminHandler {
         };
         Ok(JoinTokenInfo {
             token: Some(text),
-            ..(&record).into()
+            ..JoinTokenInfo::new(&*self.raft.barrier().await?, &record)
         })
     }
 }
@@ -209,12 +228,26 @@ pub(super) async fn issue(
         raft.change(ClusterChange::DropToken { hash }).await?;
     }
     commit(raft, ClusterChange::AddToken(record.clone())).await?;
+    if spec.keeps_vote {
+        let state = raft.barrier().await?;
+        let exists = |id: &str| {
+            state
+                .tokens
+                .values()
+                .any(|it| token_id(it.secret_hash()) == id)
+        };
+        let mark = state.voter_token_command(&token_id(record.secret_hash()), exists);
+        check_accepted(&raft.propose(mark).await?)?;
+    }
     Ok((token, record))
 }
 
-async fn commit(raft: &Raft, change: ClusterChange) -> Result<(), Error> {
-    let outcome = raft.change(change).await?.outcome;
-    let exit = outcome.exit();
-    let refusal = outcome.message();
+pub(super) async fn commit(raft: &Raft, change: ClusterChange) -> Result<(), Error> {
+    check_accepted(&raft.change(change).await?)
+}
+
+pub(super) fn check_accepted(response: &WriteResponse) -> Result<(), Error> {
+    let exit = response.outcome.exit();
+    let refusal = response.outcome.message();
     refusal.map_or(Ok(()), |message| Err(Error::Refused { exit, message }))
 }

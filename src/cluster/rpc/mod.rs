@@ -21,6 +21,7 @@ mod raft_config;
 mod rejoin;
 mod remote;
 mod remote_enrollment;
+mod roles;
 mod server;
 mod short_token;
 mod token;
@@ -58,6 +59,8 @@ pub use remote::{
     remote_silence_limit_ms, serve_remote,
 };
 pub use remote_enrollment::enrol;
+#[doc(hidden)]
+pub use roles::set_role;
 pub use server::serve as serve_peers;
 pub use short_token::{ResolvedToken, ShortToken};
 pub use systole_protocol::rpc::*;

@@ -103,6 +103,7 @@ impl Service {
             "quorum_override": crate::raft::is_quorum_overridden(&self.raft),
             "level": self.level_status(),
             "voters": self.raft.voters().into_iter().flatten().collect::<BTreeSet<_>>(),
+            "role_origins": self.raft.local().role_origins(),
             "fencing": { "history": *self.fencer.history() },
             "version": env!("CARGO_PKG_VERSION"),
             "pid": std::process::id(),

@@ -238,7 +238,7 @@ impl Components {
             guard,
             write_member_list: corosync_conf_writer(paths, config)?,
             steps: Arc::default(),
-            voter_check_at: Mono::now(),
+            voter_selection: Default::default(),
             reload: None,
             incidents: self.incidents.clone(),
             event_counter: Default::default(),

@@ -1,5 +1,6 @@
-//! The last step of a voter's shutdown. If its exit ends quorum, it stays until the nodes that are
-//! shutting down have stopped their resources, and the others can stop theirs without killing them.
+//! The last step of a voter's shutdown. It stays until a learner has taken over its vote, if one
+//! can. If its exit ends quorum, it stays until the nodes that are shutting down have stopped their
+//! resources, and the others can stop theirs without killing them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,11 +14,14 @@ use crate::coordinator::state_of;
 use crate::lifecycle::{Record, Transition, has_requested_shutdown};
 use crate::raft::{self, Raft, TwoNodePhase};
 use crate::terms::NodeId;
+use crate::voter_selection::awaits_successor;
 
 /// Interval between two checks of the lifecycle record.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a node gets to prepare. It needs two writes.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a voter waits for a learner to take over its vote.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(15);
 /// Staying is pointless once there has been no leader with a majority for this long.
 const LEADERLESS_LIMIT_MS: u64 = 4_000;
 /// A stopping peer that has run no operation for this long is blocked, as by a failed stop.
@@ -31,6 +35,7 @@ pub(crate) async fn depart(
     limit: Duration,
     mut report: impl FnMut(&str),
 ) {
+    await_successor(raft, &mut report).await;
     let began = Instant::now();
     let Some(index) = leave(raft, incarnation).await else {
         return;
@@ -58,9 +63,30 @@ pub(crate) async fn depart(
         } else if began.elapsed() >= PREPARE_TIMEOUT {
             return;
         }
-        let acknowledged_at = raft.quorum_age_ms().map(|ms| Mono::now().minus(ms));
-        led_at = led_at.max(acknowledged_at.unwrap_or_else(|| raft.last_leader_contact()));
+        led_at = led_at.max(last_led_at(raft));
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns when this node last knew of a leader with a majority.
+fn last_led_at(raft: &Raft) -> Mono {
+    let acknowledged_at = raft.quorum_age_ms().map(|ms| Mono::now().minus(ms));
+    acknowledged_at.unwrap_or_else(|| raft.last_leader_contact())
+}
+
+/// Waits while the leader moves this node's vote to a learner. Voters that shut down together
+/// would otherwise end quorum, however many members remain.
+async fn await_successor(raft: &Raft, report: &mut impl FnMut(&str)) {
+    let (began, mut led_at, mut report) = (Instant::now(), last_led_at(raft), Some(report));
+    while began.elapsed() < SUCCESSOR_TIMEOUT
+        && Mono::now().since(led_at) < LEADERLESS_LIMIT_MS
+        && awaits_successor(raft)
+    {
+        if let Some(report) = report.take() {
+            report("staying until another node has taken over this node's vote");
+        }
+        sleep(POLL_INTERVAL).await;
+        led_at = led_at.max(last_led_at(raft));
     }
 }
 

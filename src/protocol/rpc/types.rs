@@ -58,7 +58,7 @@ pub enum AdminRequest {
     Subscribe,
     /// Creates a join token.
     Token {
-        /// The role of the joining node.
+        /// The role of the joining node. `Voter` lets the cluster choose.
         role: MemberRole,
         /// The token's lifetime in seconds.
         valid_s: u64,
@@ -78,8 +78,8 @@ pub enum AdminRequest {
     SetRole {
         /// The node.
         node: String,
-        /// The new role.
-        role: MemberRole,
+        /// The new role; `None` lets the cluster choose.
+        role: Option<MemberRole>,
     },
     /// Changes a node's listen addresses.
     SetAddresses {

@@ -101,7 +101,7 @@ fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
              fencing its peer.",
         ),
         n @ 10.. => {
-            command = "crm cluster role NODE learner      (until five or seven voters are left)";
+            command = "crm cluster role NODE auto      (for each node; the cluster then chooses five voters)";
             (
                 Severity::Note,
                 format!("the cluster has {n} voters"),
