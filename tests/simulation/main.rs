@@ -113,6 +113,17 @@ fn services_recover_beside_neighbours_that_never_settle() {
 }
 
 #[test]
+fn cluster_chooses_five_running_voters_under_faults() {
+    let from = number("SYSTOLE_SIM_FROM", 1);
+    for (from, name) in (from..).zip(["automatic-fencing", "automatic"]) {
+        for seed in from..from + number("SYSTOLE_SIM_SEEDS", 1) {
+            let report = run(seed, Scenario::named(name), 0, false);
+            assert_eq!(report.wrong, None, "{}", report.command_line());
+        }
+    }
+}
+
+#[test]
 #[ignore = "takes minutes: .ci/explore"]
 fn common_takeover_bugs_are_found() {
     for bug in [

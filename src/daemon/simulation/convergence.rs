@@ -55,6 +55,9 @@ impl World {
         if let Some(task) = self.unfinished_operator_task(leader) {
             return Some(format!("L4: the operator's {task:?} has not taken effect"));
         }
+        if let Some(reason) = self.unsettled_voters(leader) {
+            return Some(reason);
+        }
         let has_neighbours = self.scenario.profile == Profile::Neighbours;
         if self.nodes[leader].daemon.coordinator.status().busy && !has_neighbours {
             let flight = self.nodes[leader].daemon.coordinator.status().in_flight;

@@ -34,6 +34,7 @@ mod script;
 mod services;
 mod shutdown;
 mod terms;
+mod voters;
 mod workload;
 mod world;
 mod writes;

@@ -22,6 +22,7 @@ use crate::policy;
 use crate::presence;
 use crate::raft::simulated::Disk;
 use crate::terms::{NodeId, NodeName, RscId};
+use crate::voter_selection::VoterSelection;
 
 /// Lease timing in the simulation: the production default.
 pub(super) const LEASE_TIMING: presence::Timing = presence::Timing::NORMAL;
@@ -106,6 +107,7 @@ pub(super) struct Daemon {
     /// The policy engine's cache between runs.
     pub(super) scheduler_cache: policy::SchedulerCache,
     pub(super) shutdown: Shutdown,
+    pub(super) voter_selection: VoterSelection,
     /// Whether the daemon may exit once it is shutting down.
     pub(super) may_leave: bool,
     pub(super) wakes: WakeTimes,
@@ -165,6 +167,7 @@ impl Daemon {
             is_fencing_history_changed: false,
             scheduler_cache: policy::SchedulerCache::default(),
             shutdown: Shutdown::default(),
+            voter_selection: VoterSelection::default(),
             may_leave: false,
             wakes: WakeTimes::default(),
             idle_until: 0,
@@ -466,6 +469,7 @@ impl World {
 
     fn tick(&mut self, n: usize) {
         self.poll_raft(n);
+        self.select_voters(n);
         self.send_local_resources(n);
         let daemon = &mut self.nodes[n].daemon;
         if std::mem::take(&mut daemon.is_fencing_history_changed) {

@@ -77,6 +77,9 @@ impl World {
         if !requests::are_changes_reverted(&state.cib) {
             return Some(OperatorTask::RevertChanges);
         }
+        if let Some(task) = self.unfinished_assignment(state) {
+            return Some(task);
+        }
         self.nodes.iter().enumerate().find_map(|(m, node)| {
             if node.standing == Standing::Removed && node.powered {
                 return Some(OperatorTask::PowerOffRemovedNode(m));
@@ -94,7 +97,9 @@ impl World {
             if is_off && !self.scenario.fencing && has_failed_stop() {
                 return Some(OperatorTask::ConfirmLoss(m));
             }
-            if state.members.get(&node.id)?.role != self.usual_role(m) {
+            if state.members.get(&node.id)?.role != self.usual_role(m)
+                && !self.scenario.has_automatic_roles
+            {
                 return Some(OperatorTask::RestoreVote(m));
             }
             let needs_marker = self.scenario.profile.has_slow_stops()
@@ -109,6 +114,7 @@ impl World {
         match task {
             OperatorTask::RevertChanges => self.client_write(n, requests::revert_changes()),
             OperatorTask::RestoreVote(m) => self.set_role(n, m, self.usual_role(m)),
+            OperatorTask::ReleaseRole(m) => self.run_role_command(n, m, None),
             OperatorTask::PowerOffRemovedNode(m) => self.power_off(m, "removed"),
             OperatorTask::RebootFencedNode(m) => self.power_off(m, "reboot"),
             OperatorTask::ConfirmLoss(m) => {
@@ -231,6 +237,9 @@ impl World {
 
     /// Gives a node's vote back, or takes it away if no other voter has lost its vote.
     pub(super) fn change_a_vote(&mut self, target: usize) {
+        if self.scenario.has_automatic_roles {
+            return self.assign_other_role(target);
+        }
         let (n, members) = (self.random_node(), self.checks.log.newest.members.clone());
         let mut all = members.values().map(|it| (it.id.0 as usize - 1, it.role));
         let changed = all.find(|(m, role)| *role != self.usual_role(*m));

@@ -57,7 +57,7 @@ impl World {
         let members: BTreeMap<_, _> = all.clone().map(member).map(|it| (it.id, it)).collect();
         let voters = members.values().filter(|it| it.role.votes());
         let voters: BTreeSet<NodeId> = voters.map(|it| it.id).collect();
-        let state = State {
+        let mut state = State {
             name: "simulated".into(),
             uuid: Some(identity(NodeId(1)).cluster),
             cib,
@@ -67,6 +67,9 @@ impl World {
             level: Level::MAX_SUPPORTED,
             ..State::default()
         };
+        if self.scenario.has_automatic_roles {
+            super::voters::make_roles_automatic(&mut state);
+        }
         for node in &mut self.nodes[all] {
             let disk = Disk::with_state(identity(node.id), &state, voters.clone());
             node.disk = disk.expect("a simulated disk does not fail");

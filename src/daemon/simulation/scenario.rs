@@ -12,6 +12,8 @@ pub struct Scenario {
     pub nodes: u32,
     /// Number of voters, which are the first nodes.
     pub voters: u32,
+    /// Whether the cluster chooses its voters, starting from those.
+    pub has_automatic_roles: bool,
     /// Whether the last node is a witness.
     pub witness: bool,
     /// Two-node mode: one voter may continue alone after fencing the other.
@@ -61,6 +63,7 @@ const THREE_VOTERS: Scenario = Scenario {
     name: "three",
     nodes: 3,
     voters: 3,
+    has_automatic_roles: false,
     witness: false,
     two_node: false,
     fencing: false,
@@ -200,12 +203,31 @@ const NEIGHBOURS: Scenario = Scenario {
     ..THREE_VOTERS
 };
 
+/// Clusters that choose their voters. They run only when selected by name.
+const AUTOMATIC: [Scenario; 2] = {
+    let base = Scenario {
+        name: "automatic",
+        nodes: 7,
+        voters: 5,
+        has_automatic_roles: true,
+        ..THREE_VOTERS
+    };
+    let fencing = Scenario {
+        name: "automatic-fencing",
+        fencing: true,
+        stateful: true,
+        ..base
+    };
+    [base, fencing]
+};
+
 impl Scenario {
     /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<Self> {
         let mut all = SCENARIOS
             .into_iter()
-            .chain([GENERATED, LARGE_CLUSTER, NEIGHBOURS]);
+            .chain([GENERATED, LARGE_CLUSTER, NEIGHBOURS])
+            .chain(AUTOMATIC);
         all.find(|s| s.name == name)
     }
 

@@ -198,7 +198,16 @@ impl Workload {
     /// Returns the initial CIB.
     pub(super) fn cib(&self, scenario: &Scenario) -> String {
         let hosts = 1..=scenario.nodes - u32::from(scenario.witness);
-        let node = |n| format!(r#"<node id="{n}" uname="h{n}"/>"#);
+        let node = |n: u32| match scenario.has_automatic_roles {
+            // The first five nodes are not the best spread.
+            true => format!(
+                r#"<node id="{n}" uname="h{n}"><instance_attributes id="domain-{n}">
+                <nvpair id="domain-{n}-name" name="fault-domain" value="rack{}"/>
+                </instance_attributes></node>"#,
+                n / 3
+            ),
+            false => format!(r#"<node id="{n}" uname="h{n}"/>"#),
+        };
         let nodes: String = hosts.map(node).collect();
         let option = |(name, value): (&str, String)| {
             format!(r#"<nvpair id="o-{name}" name="{name}" value="{value}"/>"#)

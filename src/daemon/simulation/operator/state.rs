@@ -41,6 +41,8 @@ pub(in crate::simulation) enum OperatorCommand {
 pub(in crate::simulation) enum OperatorTask {
     RevertChanges,
     RestoreVote(usize),
+    /// Lets the cluster choose the role again.
+    ReleaseRole(usize),
     PowerOffRemovedNode(usize),
     /// A node that was cut off from its storage rejoins only after a reboot.
     RebootFencedNode(usize),
