@@ -101,13 +101,13 @@ def create_hosts(count: int, directory: Path) -> list[Host]:
 
 
 def form_cluster(hosts: list[Host], options: str = "") -> None:
-    """Makes a cluster of the hosts, of which five vote. `options` are passed to each daemon."""
+    """Makes a cluster of the hosts, which chooses its voters. `options` are passed to each daemon."""
     for host in hosts:
         identity = f"--name {host.name} --address 10.70.0.{host.number}"
         if host is hosts[0]:
             host.run(f"systole init {identity}")
         else:
-            token = hosts[0].run(f"systole token --role {'voter' if host.number <= 5 else 'learner'}")
+            token = hosts[0].run("systole token")
             host.run(f"systole join {identity} {token.split()[-1]}")
         host.start(f"systole daemon {options}")
         await_online(hosts[0], host)
