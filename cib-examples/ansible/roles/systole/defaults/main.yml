@@ -3,7 +3,7 @@ systole_group: systole
 systole_cluster: systole
 systole_node_name: "{{ inventory_hostname_short }}"
 systole_addresses: []
-systole_role: voter
+systole_role: auto
 systole_packages: [systole]
 systole_settings: ""
 systole_configuration: ""

@@ -45,7 +45,7 @@
 - name: Check that the first node is a voter
   ansible.builtin.fail:
     msg: "{{ systole_seed }} creates the cluster, so it must be a voter: list a voter first in the inventory."
-  when: systole_is_new_cluster and inventory_hostname == systole_seed and systole_role != 'voter'
+  when: systole_is_new_cluster and inventory_hostname == systole_seed and systole_role not in ['auto', 'voter']
 
 - name: Set up the membership and the configuration
   ansible.builtin.import_tasks: cluster.yml
