@@ -219,7 +219,7 @@ impl Handle {
 /// Capacity of the event queue. Senders wait when the queue is full. Commands come from a single
 /// coordinator, which retries them.
 const EVENT_QUEUE_CAPACITY: usize = 1024;
-/// A step costs time for every resource of the node, so it takes all queued events, up to this many.
+/// The reports of a step share a write, so it takes all queued events, up to this many.
 const MAX_EVENTS_PER_STEP: usize = 32;
 
 /// Starts the executor and returns a receiver for its requests to the daemon. The channel has no
@@ -495,12 +495,14 @@ impl ExecutorDriver {
             let _ = self.out.send(ExecutorOutput::Reports(reports));
         }
         self.status_sender.send_if_modified(|status| {
-            let new = ExecutorStatus {
-                running: self.machine.running(),
-                active: self.machine.active(),
-                busy: self.machine.busy(),
-            };
-            std::mem::replace(status, new) != *status
+            let (running, busy) = (self.machine.running(), self.machine.busy());
+            let has_same_active = self.machine.has_active(&status.active);
+            if !has_same_active {
+                status.active = self.machine.active();
+            }
+            let is_same = has_same_active && status.running == running && status.busy == busy;
+            (status.running, status.busy) = (running, busy);
+            !is_same
         });
     }
 

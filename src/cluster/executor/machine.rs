@@ -42,6 +42,7 @@ mod reports;
 mod resource;
 mod slots;
 mod suspension;
+mod table;
 mod teardown;
 
 pub(super) use inherited::InheritedResources;
@@ -50,6 +51,7 @@ use reports::{
     unrecorded_cancellation_report, withdrawal_report,
 };
 use resource::{PendingEntryState, QueuedOp, Resource};
+use table::ResourceTable;
 
 /// The current time, supplied by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +73,7 @@ pub struct Machine {
     next_call: i64,
     next_run: u64,
     next_sequence: u64,
-    resources: BTreeMap<RscId, Resource>,
+    resources: ResourceTable,
     metadata: BTreeMap<AgentName, Option<Arc<Metadata>>>,
     reading_metadata: BTreeSet<AgentName>,
     /// Results waiting for the metadata that their digests need.
@@ -116,7 +118,7 @@ impl Machine {
             next_call: first_call,
             next_run: 1,
             next_sequence: 0,
-            resources: BTreeMap::new(),
+            resources: ResourceTable::default(),
             metadata: BTreeMap::new(),
             reading_metadata: BTreeSet::new(),
             deferred_results: Vec::new(),
@@ -143,7 +145,7 @@ impl Machine {
         self.step_all(now, [event], effects);
     }
 
-    /// Handles several events, and only then searches all resources for operations to start.
+    /// Handles several events, and only then searches for operations to start.
     pub(super) fn step_all(
         &mut self,
         now: Now,
@@ -156,6 +158,7 @@ impl Machine {
         }
         self.queue_due_operations(now);
         self.start_ready_operations(now, effects);
+        self.resources.settle();
     }
 
     fn handle(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
@@ -209,11 +212,7 @@ impl Machine {
 
     /// Returns the next time at which an operation becomes due.
     pub fn next_wake(&self) -> Option<Mono> {
-        let resources = self.resources.values();
-        let due = resources
-            .clone()
-            .flat_map(|rsc| rsc.recurring.values().filter_map(|r| r.due));
-        let delayed = resources
+        let delayed = (self.resources.awake.values())
             .filter(|rsc| rsc.running.is_none())
             .filter_map(|rsc| {
                 rsc.queue
@@ -221,7 +220,10 @@ impl Machine {
                     .filter(|op| !op.delay_elapsed)
                     .and_then(|op| op.not_before)
             });
-        due.chain(delayed).chain(self.slot_due).min()
+        delayed
+            .chain(self.resources.next_due())
+            .chain(self.slot_due)
+            .min()
     }
 
     /// Returns the highest call id issued, which must persist across restarts.
@@ -231,17 +233,19 @@ impl Machine {
 
     /// Returns the resources considered active on this node. // rules/cluster §13.6
     pub fn active(&self) -> Vec<RscId> {
-        let active = self
-            .resources
-            .iter()
-            .filter(|(_, rsc)| rsc.history.is_active());
-        active.map(|(id, _)| id.clone()).collect()
+        self.resources.active().iter().cloned().collect()
+    }
+
+    /// Whether [`Self::active`] would return these.
+    pub(super) fn has_active(&self, resources: &[RscId]) -> bool {
+        self.resources.active().iter().eq(resources)
     }
 
     /// Returns the running operations, for display as `RSC_TASK_INTERVAL`.
     pub fn running(&self) -> Vec<OpKey> {
         let running = self
             .resources
+            .awake
             .values()
             .filter_map(|rsc| rsc.running.as_ref());
         running
@@ -251,8 +255,7 @@ impl Machine {
 
     /// Whether any operation is running or queued. Recurring operations between runs do not count.
     pub fn busy(&self) -> bool {
-        let busy = |rsc: &Resource| rsc.running.is_some() || !rsc.queue.is_empty();
-        !self.deferred_results.is_empty() || self.resources.values().any(busy)
+        !self.deferred_results.is_empty() || self.resources.awake.values().any(Resource::has_work)
     }
 
     fn on_command(&mut self, now: Now, command: Command, effects: &mut Vec<Effect>) {
@@ -303,7 +306,7 @@ impl Machine {
 
     fn drop_older_terms(&mut self, effects: &mut Vec<Effect>) {
         let term = self.newest;
-        for rsc in self.resources.values_mut() {
+        for rsc in self.resources.awake.values_mut() {
             let (keep, drop): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) = rsc
                 .queue
                 .drain(..)
@@ -390,7 +393,7 @@ impl Machine {
         }
         self.request_metadata(&command, effects);
         let sequence = self.allocate_sequence();
-        let rsc = self.resources.entry(command.op.rsc.clone()).or_default();
+        let rsc = self.resources.get_or_insert(&command.op.rsc);
         if self.is_isolated && rsc.merge_into_teardown(&command) {
             return;
         }
@@ -426,7 +429,7 @@ impl Machine {
         if self.unrecorded_stops.remove(&call).is_none() || !self.unrecorded_stops.is_empty() {
             return;
         }
-        for rsc in self.resources.values_mut() {
+        for rsc in self.resources.awake.values_mut() {
             let has_unseen_stop = |op: &QueuedOp| op.unseen_stop.is_some();
             let (drop, keep): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) =
                 rsc.queue.drain(..).partition(has_unseen_stop);
@@ -450,7 +453,7 @@ impl Machine {
     }
 
     fn on_pending_committed(&mut self, call: i64) {
-        for rsc in self.resources.values_mut() {
+        for rsc in self.resources.awake.values_mut() {
             rsc.queue
                 .iter_mut()
                 .filter(|op| op.call_id == call)
@@ -459,7 +462,7 @@ impl Machine {
     }
 
     fn on_pending_lost(&mut self, call: i64, effects: &mut Vec<Effect>) {
-        for rsc in self.resources.values_mut() {
+        for rsc in self.resources.awake.values_mut() {
             let Some(at) = rsc
                 .queue
                 .iter()
@@ -518,7 +521,7 @@ impl Machine {
     /// running elsewhere by now.
     fn drop_queued_commands(&mut self, effects: &mut Vec<Effect>) {
         self.lease = None;
-        for rsc in self.resources.values_mut() {
+        for rsc in self.resources.awake.values_mut() {
             let (drop, keep): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) =
                 rsc.queue.drain(..).partition(|op| needs_lease(&op.command));
             rsc.queue = keep;
@@ -539,6 +542,7 @@ impl Machine {
     fn report_known_results(&mut self, effects: &mut Vec<Effect>) {
         let results: Vec<_> = self
             .resources
+            .wake_all()
             .values()
             .flat_map(|rsc| rsc.history.current_results())
             .cloned()
@@ -551,7 +555,7 @@ impl Machine {
     /// Handles the stop deadline of a node without quorum: kills the resources instead of waiting
     /// for their agents.
     fn kill_all(&mut self, effects: &mut Vec<Effect>) {
-        for (id, rsc) in &mut self.resources {
+        for (id, rsc) in self.resources.wake_all() {
             rsc.queue.clear();
             rsc.recurring.clear();
             if let Some(running) = &rsc.running {
@@ -612,6 +616,7 @@ impl Machine {
     fn interrupt(&self, resources: &[RscId], effects: &mut Vec<Effect>) {
         let running = self
             .resources
+            .awake
             .values()
             .filter_map(|rsc| rsc.running.as_ref());
         for running in running.filter(|it| needs_lease(&it.op.command)) {
@@ -648,7 +653,8 @@ impl Machine {
 
     /// Queues the recurring operations that are due.
     fn queue_due_operations(&mut self, now: Now) {
-        for rsc in self.resources.values_mut() {
+        self.resources.wake_due(now.mono);
+        for rsc in self.resources.awake.values_mut() {
             for recurring in rsc.recurring.values_mut() {
                 if recurring.due.is_none_or(|due| due > now.mono) {
                     continue;
@@ -677,7 +683,7 @@ impl Machine {
         mut outcome: Outcome,
         effects: &mut Vec<Effect>,
     ) {
-        let found = self.resources.iter_mut().find_map(|(id, rsc)| {
+        let found = self.resources.awake.iter_mut().find_map(|(id, rsc)| {
             let is_this_run = rsc
                 .running
                 .as_ref()

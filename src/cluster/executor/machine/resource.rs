@@ -117,6 +117,16 @@ impl QueuedOp {
 }
 
 impl Resource {
+    /// Whether an operation is running or queued.
+    pub(super) fn has_work(&self) -> bool {
+        self.running.is_some() || !self.queue.is_empty()
+    }
+
+    /// Returns when the next recurring operation is due.
+    pub(super) fn next_due(&self) -> Option<Mono> {
+        self.recurring.values().filter_map(|it| it.due).min()
+    }
+
     /// Whether the operation with this key is running, queued or recurring.
     pub(super) fn has_operation(&self, key: &TransitionKey) -> bool {
         let running = self.running.as_ref().filter(|running| !running.dropped);
@@ -171,7 +181,7 @@ impl Resource {
 
     /// Whether no operation is running, queued or recurring.
     pub(super) fn is_idle(&self) -> bool {
-        self.running.is_none() && self.queue.is_empty() && self.recurring.is_empty()
+        !self.has_work() && self.recurring.is_empty()
     }
 
     /// Adds a recurring operation, or merges it into the existing one. Returns true if it was

@@ -33,7 +33,12 @@ impl Machine {
     pub(super) fn start_ready_operations(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let mut free = [self.limit, self.limit, InProcessKind::BATCH_SIZE];
         let mut next_release = now.mono.plus(MONITOR_SLOT_MS);
-        for running in self.resources.values().filter_map(|it| it.running.as_ref()) {
+        for running in self
+            .resources
+            .awake
+            .values()
+            .filter_map(|it| it.running.as_ref())
+        {
             if running.op.command.op.task == Verb::Monitor {
                 let release = running.began.plus(MONITOR_SLOT_MS);
                 if release <= now.mono {
@@ -79,7 +84,7 @@ impl Machine {
         // resources it would start may already be running elsewhere.
         let has_lease = self.lease.is_none_or(|until| now.mono < until);
         let mut ready: Vec<(bool, u64, RscId)> = Vec::new();
-        for (id, rsc) in &mut self.resources {
+        for (id, rsc) in &mut self.resources.awake {
             if rsc.running.is_none()
                 && let Some(op) = rsc.queue.front_mut()
                 && (has_lease || !needs_lease(&op.command))

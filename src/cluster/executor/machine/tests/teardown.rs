@@ -53,7 +53,10 @@ fn later_command_of_the_coordinator_gets_the_result() {
     let mut harness = isolated(&["db_start_0"]);
     assert_eq!(tear_down(&mut harness, "db_stop_0"), "run 2 db stop port=1");
     assert_eq!(harness.execute(0, "db_stop_0", ""), "");
-    let running = harness.machine.resources["db"].running.as_ref().unwrap();
+    let running = harness.machine.resources.awake["db"]
+        .running
+        .as_ref()
+        .unwrap();
     assert_eq!(running.op.command.key.action, harness.transition);
     assert!(!harness.finish_run(0, 2, 0).contains("run"));
 }
