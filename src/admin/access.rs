@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::masking::masker_for;
 use crate::{
-    cib::{self, Cib, Command},
+    cib::{self, Cib, Command, Excerpt},
     clock, decode,
     language::SecretMasker,
     raft::Outcome,
@@ -36,6 +36,12 @@ pub mod reloads;
 pub trait Access {
     /// Returns the current CIB.
     fn cib(&mut self) -> Result<Cib, Failure>;
+
+    /// Returns a current CIB that has at least this excerpt.
+    #[doc(hidden)]
+    fn excerpt(&mut self, _: &Excerpt) -> Result<Cib, Failure> {
+        self.cib()
+    }
 
     /// Returns the current CIB and, if a daemon is available, its cluster status.
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
@@ -587,6 +593,20 @@ impl Access for DaemonAccess {
     fn cib(&mut self) -> Result<Cib, Failure> {
         loop {
             let cib = parse_cib_response(self.call(query_request())?)?;
+            if !reloads::pause_if_unprobed(&cib) {
+                return Ok(cib);
+            }
+        }
+    }
+
+    fn excerpt(&mut self, excerpt: &Excerpt) -> Result<Cib, Failure> {
+        // A daemon that does not know the call rejects it, with a code that depends on the user.
+        const UNKNOWN_CALL: [CrmExit; 2] = [CrmExit::USAGE, CrmExit::INSUFFICIENT_PRIV];
+        loop {
+            let cib = match self.call(rpc::excerpt_request(excerpt)) {
+                Err(failure) if UNKNOWN_CALL.contains(&failure.exit) => return self.cib(),
+                response => parse_cib_response(response?)?,
+            };
             if !reloads::pause_if_unprobed(&cib) {
                 return Ok(cib);
             }

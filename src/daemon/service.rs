@@ -12,6 +12,7 @@ pub(super) mod live_status;
 mod members;
 pub(super) mod metrics;
 mod quorum;
+mod reads;
 pub(super) mod removal;
 mod rename;
 mod scheduler_inputs;
@@ -30,7 +31,7 @@ use super::deliver;
 use super::outcome::Failure;
 use super::report_part;
 use super::shared::{RouterRequest, SharedState};
-use crate::cib::{self, Cib, Command};
+use crate::cib::Cib;
 use crate::raft::Raft;
 use crate::rpc::{
     AccessGrant, AdminCall, AdminRequest, AdminResponse, AdminService, Caller, ChangeNotice,
@@ -391,6 +392,9 @@ impl Service {
                 format!("`crm explain {object}` runs the policy engine in the client; the daemon does \
                      not handle it"),
             )),
+            AdminRequest::Call(name, body) if name == rpc::EXCERPT_CALL => {
+                self.read_excerpt(&caller, body).await
+            }
             AdminRequest::Call(name, body) if name == rpc::WEB_SESSION_CALL => {
                 self.handle_web_session(&caller, body).await
             }
@@ -425,21 +429,6 @@ impl Service {
                 | AdminRequest::Log { .. }
                 | AdminRequest::Show { .. }
                 | AdminRequest::About { .. } => Err((CrmExit::USAGE, "this request requires a stream".into())),
-        }
-    }
-
-    fn query(&self, caller: &Caller, command: &Command) -> Result<AdminResponse, Failure> {
-        let mut command = command.clone();
-        let mut cib = self.local_cib();
-        // The loss cannot be committed without the peer.
-        if let Some(peer) = self.unfenced_peer().filter(|_| !self.is_isolated()) {
-            cib = coordinator::with_node_lost(&cib, peer);
-        }
-        caller.set_origin(&mut command.origin, &cib);
-        match cib::query(&cib, &command) {
-            Ok(Some(element)) => Ok(AdminResponse::Xml(crate::xml::write::compact(&element))),
-            Ok(None) => Ok(AdminResponse::Done),
-            Err(e) => Err((e.exit(), e.to_string())),
         }
     }
 

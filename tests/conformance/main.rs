@@ -15,6 +15,7 @@
 //! ```
 
 mod compare;
+mod excerpts;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
 mod gaps;
@@ -164,6 +165,7 @@ fn obeys_the_rules(input: &Path, graph: &str) -> Result<(), String> {
         .map(|one| format!("{:?}: {one}", one.rule))
         .collect();
     lines.extend(incremental::decided_alike(&cib).err());
+    lines.extend(excerpts::read_alike(&cib).err());
     if lines.is_empty() {
         Ok(())
     } else {

@@ -74,6 +74,7 @@ fn unguarded(cib: &Element) -> Result<(), Problem> {
     if namesakes(cib) {
         return Ok(());
     }
+    crate::excerpts::read_alike(cib).map_err(|text| Problem::new("excerpt", text))?;
     let contradictory = ordering_cycles::contradictory(cib);
     obeys(&outcome.graph, cib, contradictory)?;
     // With contradictory ordering constraints, no transition can complete.

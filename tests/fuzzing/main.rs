@@ -25,6 +25,8 @@ mod compare;
 mod checks;
 mod config;
 mod constraints;
+#[path = "../conformance/excerpts.rs"]
+mod excerpts;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
 mod generate;

@@ -127,6 +127,14 @@ fn acls_restrict_the_admin_group() {
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(text.contains('a') && !text.contains("opensesame"), "{text}");
     }
+    // The daemon applies the ACLs to the excerpts that these tools read.
+    let parameter = "crm_resource -r a --get-parameter passwd";
+    assert_eq!(node.ok(parameter), "opensesame\n");
+    for line in [parameter, "crm_resource -r a --locate", "crm_node --list"] {
+        let output = as_nobody(line);
+        assert!(output.status.success(), "{line}: {output:?}");
+        assert!(!String::from_utf8_lossy(&output.stdout).contains("opensesame"));
+    }
     assert_eq!(as_nobody("crm resource stop a").status.code(), Some(4));
     assert!(
         node.ok("cibadmin -Q").contains("opensesame"),

@@ -8,7 +8,7 @@
 use crate::{
     access::Access,
     cib::{
-        Command, Flags,
+        Command, Excerpt, Flags,
         status::{self, node_state},
     },
     failure::Failure,
@@ -273,6 +273,22 @@ pub fn set(
         None => location.update_command(&location.new_attribute(name, id)?, value),
     };
     access.write(command).map(|_| ())
+}
+
+/// Returns a CIB without resources, for the attributes of this name or all. If `node` is given,
+/// [`resolve_node`] has the same result for it as on the whole CIB.
+pub fn fetch(
+    access: &mut dyn Access,
+    node: Option<&str>,
+    name: Option<&str>,
+) -> Result<Element, Failure> {
+    let excerpt = Excerpt::Attributes(name.map(str::to_owned));
+    let root = access.excerpt(&excerpt)?.into_root();
+    // Only the resources define a remote node that has never been connected.
+    match node.is_some_and(|it| resolve_node(&root, it).is_err()) {
+        true => Ok(access.cib()?.into_root()),
+        false => Ok(root),
+    }
 }
 
 /// Returns the name and id of a node.

@@ -2,7 +2,8 @@
 //! name.
 
 use crate::{
-    cib::Cib,
+    access::Access,
+    cib::{Cib, Excerpt},
     clock,
     failure::Failure,
     ops::resource::unknown_resource_error,
@@ -21,6 +22,12 @@ pub fn facts_of(cib: &Cib) -> Facts {
         assumed.as_ref().unwrap_or(cib.root()),
         &clock::input_at(clock::wall_s()),
     )
+}
+
+/// Returns a CIB whose facts are complete for these resources and for the nodes.
+pub fn fetch_resources(access: &mut dyn Access, ids: &[impl AsRef<str>]) -> Result<Cib, Failure> {
+    let ids = ids.iter().map(|it| it.as_ref().to_owned());
+    access.excerpt(&Excerpt::Resources(ids.collect()))
 }
 
 /// The first node on which a resource (or anything inside it) is active.

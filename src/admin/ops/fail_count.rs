@@ -62,7 +62,7 @@ impl FailCountSelector {
 
     /// Returns the total fail count in the format of Pacemaker's tools.
     pub fn format_total(&self, access: &mut dyn Access, quiet: bool) -> Result<String, Failure> {
-        let root = access.cib()?.into_root();
+        let root = attribute::fetch(access, Some(&self.node), None)?;
         let (_, pairs) = self.node_attributes(&root)?;
         let counts = pairs
             .iter()

@@ -378,8 +378,12 @@ fn run_on_utilization(
         );
     }
     let name = options.name.as_deref().ok_or_else(missing_name_error)?;
-    let root = tool.access.cib()?.into_root();
-    let (uname, id) = resolve_target_node(tool, &root, node_name(options))?;
+    let node = match node_name(options) {
+        Some(node) => node,
+        None => attribute_node(&mut *tool.access)?,
+    };
+    let root = attribute::fetch(&mut *tool.access, Some(&node), Some(name))?;
+    let (uname, id) = resolve_node(&root, &node)?;
     if command == AttrdAction::Query {
         let Some(value) = attribute::get_transient_utilization(&root, &id, name) else {
             return Err(missing_attribute_error(tool, name));

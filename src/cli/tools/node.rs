@@ -2,7 +2,7 @@
 
 use crate::{
     access::unexpected_response,
-    cib::Cib,
+    cib::{Cib, Excerpt},
     failure::Failure,
     ops::{cluster, facts::facts_of, node::local_node},
     policy::facts::Node,
@@ -117,7 +117,7 @@ fn run_command(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> 
     if name == "remove" {
         return remove(tool, value);
     }
-    let cib = tool.access.cib()?;
+    let cib = tool.access.excerpt(&Excerpt::Resources(Vec::new()))?;
     let facts = facts_of(&cib);
     let cluster_nodes = facts.nodes.iter().filter(|node| !node.pacemaker_remote);
     match name {

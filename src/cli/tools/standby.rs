@@ -86,7 +86,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 
 /// Whether the node has a permanent standby attribute.
 fn has_permanent_standby(tool: &mut Tool, node: &str) -> Result<bool, Failure> {
-    let root = tool.access.cib()?.into_root();
+    let root = crate::ops::attribute::fetch(&mut *tool.access, None, Some("standby"))?;
     let entry = object::find_node_element(&root, node);
     Ok(entry.is_some_and(|entry| {
         object::get_nvpair(entry, object::AttributeSetKind::Params, "standby").is_some()

@@ -9,6 +9,7 @@ mod acl_responses;
 mod apply;
 mod command;
 mod error;
+mod excerpt;
 mod ops;
 mod sections;
 mod version;
@@ -27,6 +28,8 @@ pub use acl_responses::{is_change, preview};
 pub use apply::{Applied, Preview, apply, apply_to_file, apply_with_strictness, query};
 pub use command::{Command, Flags, Op, Origin, Target};
 pub use error::{Error, Violation};
+#[doc(hidden)]
+pub use excerpt::Excerpt;
 pub use patch::{Change, Patch};
 pub use version::Version;
 

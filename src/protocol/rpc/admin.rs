@@ -364,7 +364,7 @@ pub fn call_all_blocking(
             matches!(
                 it,
                 AdminRequest::Status | AdminRequest::Query { .. } | AdminRequest::Write { .. }
-            )
+            ) || matches!(it, AdminRequest::Call(name, _) if name == super::EXCERPT_CALL)
         });
         let exchange = async {
             loop {

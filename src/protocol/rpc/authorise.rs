@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::excerpt::EXCERPT_CALL;
 use super::health_report::HEALTH_REPORT_CALL;
 use super::metrics::METRICS;
 use super::scheduler_inputs::INPUTS;
@@ -142,6 +143,7 @@ fn is_monitoring_request(request: &AdminRequest) -> bool {
         | AdminRequest::Log { .. }
         | AdminRequest::About { .. } => true,
         AdminRequest::Call(name, _) => [
+            EXCERPT_CALL,
             METRICS,
             HEALTH_REPORT_CALL,
             FAILURE_OUTPUT_QUERY,
@@ -177,6 +179,7 @@ impl RequiredPermission {
             AdminRequest::Log { .. } | AdminRequest::Show { .. } | AdminRequest::About { .. } => {
                 Self::ReadAll
             }
+            AdminRequest::Call(name, _) if name == EXCERPT_CALL => Self::Role,
             // Any user with a role may log in to the web UI with that role.
             AdminRequest::Call(name, _) if name == WEB_AUTH_CALL => Self::Role,
             // Scheduler inputs contain the entire CIB.

@@ -10,6 +10,7 @@ mod calls;
 mod cluster_request;
 mod connection_limit;
 pub mod convert;
+mod excerpt;
 mod health_report;
 mod impersonation;
 mod listener;
@@ -29,6 +30,7 @@ pub use admin::{Client, call_all_blocking, call_blocking, reload_marker, serve a
 pub use authorise::{AccessGrant, AuthorizationError, authorise};
 pub use calls::{AdminCall, CallDecodeError, Question};
 pub use cluster_request::{CLUSTER_CALL, ClusterRequest};
+pub use excerpt::{EXCERPT_CALL, excerpt_request};
 pub use health_report::{
     DISK_FULL_MIB, DISK_HANGS_MS, HEALTH_REPORT_CALL, HealthReportRequest, NodeHealthReport,
     PrerequisiteProblem, READINESS_CALL,

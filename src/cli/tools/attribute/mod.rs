@@ -15,6 +15,7 @@ use crate::{
     ops::{
         attribute::{self, AttributeLocation, AttributeMatch, resolve_node},
         attribute_manager,
+        cluster::cluster_status,
         node::attribute_node,
         object::{self, AttributeSetKind},
     },
@@ -253,17 +254,19 @@ fn section(options: &AttributeArgs) -> &str {
 pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Result<(), Failure> {
     let names = NameSelector::from_args(options)?;
     let section = section(options);
-    let root = tool.access.cib()?.into_root();
-    let owner = match section {
-        "nodes" | "status" => {
-            let name = match &options.node {
-                Some(name) if !matches!(name.as_str(), "auto" | "localhost" | "") => name.clone(),
-                _ => attribute_node(&mut *tool.access)?,
-            };
-            Some(resolve_node(&root, &name)?)
+    let node = match (section, options.node.as_deref()) {
+        ("nodes" | "status", None | Some("auto" | "localhost" | "")) => {
+            Some(attribute_node(&mut *tool.access)?)
         }
+        ("nodes" | "status", Some(name)) => Some(name.to_owned()),
         _ => None,
     };
+    let name = match &names {
+        NameSelector::Exact(name) => Some(name.as_str()),
+        NameSelector::Pattern(_) => None,
+    };
+    let root = attribute::fetch(&mut *tool.access, node.as_deref(), name)?;
+    let owner = node.map(|it| resolve_node(&root, &it)).transpose()?;
     // Earlier releases accept any lifetime, so an unknown one is not an error.
     if let Some(lifetime) = options.lifetime.as_deref()
         && !LIFETIMES.contains(&lifetime.to_ascii_lowercase().as_str())
@@ -380,7 +383,7 @@ fn query(
 
 /// Returns a property that Pacemaker writes into its CIB, and for which clients wait.
 fn implied_property(tool: &mut Tool, name: &str) -> Option<String> {
-    let mut cluster = || tool.access.whole().ok()?.1;
+    let mut cluster = || cluster_status(&mut *tool.access).ok();
     match name {
         "dc-version" => cluster().map(|_| env!("CARGO_PKG_VERSION").to_owned()),
         "cluster-infrastructure" => cluster().map(|_| "systole".to_owned()),

@@ -7,7 +7,7 @@ use crate::{
     cib::{self, Cib, Command, Op, Target},
     failure::Failure,
     ops::{
-        facts::{facts_of, find_resource, require_resource},
+        facts::{facts_of, fetch_resources, find_resource, require_resource},
         object::{self, AttributeSetKind},
         resource::unknown_resource_error,
     },
@@ -25,7 +25,7 @@ use super::{
 /// Prints the effective value.
 pub(super) fn get(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     let (id, name) = (options.require_resource()?, options.argument.as_str());
-    let cib = tool.access.cib()?;
+    let cib = fetch_resources(&mut *tool.access, &[id])?;
     let facts = facts_of(&cib);
     let rsc = require_resource(&facts, &cib, id)?;
     let resource = &facts.rscs[rsc];

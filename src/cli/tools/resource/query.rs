@@ -3,7 +3,7 @@
 use crate::{
     failure::Failure,
     ops::{
-        facts::{active_locations, facts_of, leaf_primitives, require_resource},
+        facts::{active_locations, facts_of, fetch_resources, leaf_primitives, require_resource},
         object,
     },
     show::{self, xml::text_element},
@@ -113,7 +113,7 @@ fn print_plain(tool: &mut Tool, entry: &show::PageEntry) -> Result<(), Failure> 
 /// `--locate`.
 pub(super) fn locate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     let id = options.require_resource()?;
-    let cib = tool.access.cib()?;
+    let cib = fetch_resources(&mut *tool.access, &[id])?;
     let facts = facts_of(&cib);
     require_resource(&facts, &cib, id)?;
     let locations = active_locations(&facts, id);

@@ -52,6 +52,7 @@ impl Scope {
             | AdminRequest::Rotate { .. }
             | AdminRequest::TwoNode { .. }
             | AdminRequest::Shutdown => None,
+            AdminRequest::Call(name, _) if name == crate::rpc::EXCERPT_CALL => Some(Self::Read),
             // It runs agents with the caller's parameters, as a write can.
             AdminRequest::Call(name, _) if name == crate::rpc::READINESS_CALL => Some(Self::Write),
             AdminRequest::Call(name, body) => {
