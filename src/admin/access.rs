@@ -32,6 +32,10 @@ use super::failure::Failure;
 #[doc(hidden)]
 pub mod reloads;
 
+/// Waits up to the given time, and returns whether the CIB may have changed since the subscription.
+#[doc(hidden)]
+pub type ChangeSignal = Box<dyn FnMut(Duration) -> bool>;
+
 /// A connection to a live cluster or to a CIB file.
 pub trait Access {
     /// Returns the current CIB.
@@ -41,6 +45,12 @@ pub trait Access {
     #[doc(hidden)]
     fn excerpt(&mut self, _: &Excerpt) -> Result<Cib, Failure> {
         self.cib()
+    }
+
+    /// Subscribes to the next change of the CIB, if that is possible.
+    #[doc(hidden)]
+    fn subscribe(&mut self) -> Option<ChangeSignal> {
+        None
     }
 
     /// Returns the current CIB and, if a daemon is available, its cluster status.
@@ -611,6 +621,13 @@ impl Access for DaemonAccess {
                 return Ok(cib);
             }
         }
+    }
+
+    fn subscribe(&mut self) -> Option<ChangeSignal> {
+        // The read that follows reports a daemon that does not respond.
+        const LIMIT: Duration = Duration::from_secs(1);
+        let mut subscription = rpc::BlockingSubscription::open(&self.socket, LIMIT)?;
+        Some(Box::new(move |limit| subscription.wait(limit)))
     }
 
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {

@@ -197,7 +197,11 @@ impl AdminService for Service {
         };
         tokio::spawn(async move {
             loop {
-                let notice = match changes.next().await {
+                let next = tokio::select! {
+                    next = changes.next() => next,
+                    () = sender.closed() => return,
+                };
+                let notice = match next {
                     Ok(Some(change)) => {
                         let Some(grant) = grant(&change.after) else {
                             return;

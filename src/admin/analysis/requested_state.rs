@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::ops::facts::{facts_of, find_resource, leaf_primitives};
+use crate::ops::facts::{facts_of, fetch_resources, find_resource, leaf_primitives};
 use crate::{
     access::Access,
     analysis::explain,
@@ -84,7 +84,7 @@ fn unconfirmed_runs(
     if !access.live() || ids.is_empty() {
         return Ok(Vec::new());
     }
-    let facts = facts_of(&access.cib()?);
+    let facts = facts_of(&fetch_resources(access, ids)?);
     let parts = ids.iter().filter_map(|id| find_resource(&facts, id));
     let mut units = Vec::from_iter(parts.flat_map(|it| leaf_primitives(&facts, it)));
     units.retain(|it| {

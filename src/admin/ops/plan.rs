@@ -8,6 +8,13 @@ use crate::{
     terms::Verb,
 };
 
+/// Computes the transition, without explanations.
+pub(crate) fn outcome(cib: &Cib) -> Outcome {
+    let mut input = clock::input_at(clock::wall_s());
+    (input.causes, input.scores) = (false, false);
+    schedule(cib.root(), &input)
+}
+
 /// Whether the cluster is idle: no actions are pending or required.
 pub fn is_settled(cib: &Cib) -> bool {
     describe_remaining_actions(cib).is_none()
@@ -15,9 +22,7 @@ pub fn is_settled(cib: &Cib) -> bool {
 
 /// Summarizes the pending or required actions; `None` if the cluster is idle.
 pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
-    let mut input = clock::input_at(clock::wall_s());
-    input.causes = false;
-    let outcome = schedule(cib.root(), &input);
+    let outcome = outcome(cib);
     let actions = outcome.graph.actions();
     let actions = actions.filter(|it| is_awaited(it, &outcome, cib)).count();
     let facts = &outcome.facts;

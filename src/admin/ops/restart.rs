@@ -1,24 +1,28 @@
 //! Restarts resources: stop, wait, start. A failed restart never leaves a resource configured as
 //! stopped.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use crate::{
     access::{Access, edit},
     clock::Mono,
     failure::Failure,
-    policy::facts::Facts,
-    terms::CrmExit,
-    waiting::{DeferredTermination, InterruptibleWait},
+    policy::{
+        Outcome,
+        facts::{Facts, Rsc},
+    },
+    terms::{CrmExit, Role, Verb},
+    waiting::DeferredTermination,
     xml::Element,
 };
 
 use super::{
-    facts::{facts_of, require_node, require_resource, running_on},
+    facts::{facts_of, fetch_resources, require_node, require_resource, running_on},
     moves,
     object::{self, AttributeSetKind},
     plan,
     resource::{meta_attribute_owner, put_meta, unknown_resource_error},
+    wait::ChangeWait,
 };
 
 /// Restarts resources together. Fails with the reason if they are not running afterwards.
@@ -49,7 +53,7 @@ fn restart_before(
     let is_stopped = |facts: &Facts, id: &str| running_on(facts, id).is_none();
     let is_started = |facts: &Facts, id: &str| running_on(facts, id).is_some();
     require_live(access)?;
-    let before = SavedTargetRoles::record(access.cib()?.root(), ids)?;
+    let before = SavedTargetRoles::record(fetch_resources(access, ids)?.root(), ids)?;
     let deferral = DeferredTermination::begin();
     let stopped = before
         .stop(access)
@@ -59,7 +63,56 @@ fn restart_before(
     drop(deferral);
     stopped
         .and(edited)
-        .and_then(|()| wait_until(access, ids, "start", deadline, is_started))
+        .and_then(|()| wait_until(access, ids, "start", deadline, is_started))?;
+    wait_for_members(access, ids, deadline)
+}
+
+/// Waits for the other members of started groups and clones, as far as the cluster will start them.
+/// Between two of their starts, no action is pending.
+fn wait_for_members(
+    access: &mut dyn Access,
+    ids: &[String],
+    deadline: Option<Mono>,
+) -> Result<(), Failure> {
+    let deadline = deadline.unwrap_or_else(|| Mono::now().plus(WAIT_TIMEOUT_MS));
+    let mut changes = ChangeWait::begin(access);
+    loop {
+        let facts = facts_of(&fetch_resources(access, ids)?);
+        let mut busy = ids.iter().find(|id| is_in_progress(&facts, id));
+        if busy.is_none() && !ids.iter().all(|id| is_fully_active(&facts, id)) {
+            let outcome = plan::outcome(&access.cib()?);
+            busy = ids.iter().find(|id| is_being_activated(&outcome, id));
+        }
+        let Some(busy) = busy else {
+            return Ok(());
+        };
+        if Mono::now() >= deadline {
+            let text = format!("failed to start {busy:?}: timed out");
+            let hint = format!("crm explain {busy}");
+            return Err(Failure::new(CrmExit::TIMEOUT, text).with_hint(hint));
+        }
+        changes.next(access, &format!("start of {busy}"), deadline)?;
+    }
+}
+
+fn primitives<'f>(facts: &'f Facts, id: &str) -> impl Iterator<Item = &'f Rsc> + use<'f> {
+    let leaves = facts.rsc_named(id).map(|rsc| facts.leaves(rsc));
+    leaves.into_iter().flatten().map(|it| &facts.rscs[it])
+}
+
+fn is_fully_active(facts: &Facts, id: &str) -> bool {
+    primitives(facts, id).all(|it| !it.active.is_empty() && !it.flags.promotable)
+}
+
+/// Whether a start or a promotion in the resource is pending or scheduled.
+fn is_being_activated(outcome: &Outcome, id: &str) -> bool {
+    let members = BTreeSet::from_iter(primitives(&outcome.facts, id).map(|it| it.xml_id.as_str()));
+    let mut actions = outcome.graph.actions();
+    is_in_progress(&outcome.facts, id)
+        || actions.any(|it| {
+            (it.task == Verb::Start || it.task == Verb::Promote)
+                && (it.rsc.as_ref()).is_some_and(|rsc| members.contains(rsc.id.base()))
+        })
 }
 
 fn require_live(access: &dyn Access) -> Result<(), Failure> {
@@ -131,9 +184,7 @@ fn restart_on(
 
 /// Whether an instance of this clone is promoted.
 pub(crate) fn has_promoted(facts: &Facts, clone: &str) -> bool {
-    let leaves = facts.rsc_named(clone).map(|it| facts.leaves(it));
-    let mut instances = leaves.into_iter().flatten().map(|it| &facts.rscs[it]);
-    instances.any(|it| it.role == crate::terms::Role::Promoted && !it.active.is_empty())
+    primitives(facts, clone).any(|it| it.role == Role::Promoted && !it.active.is_empty())
 }
 
 /// Builds the ban that stops a clone's instance on a node.
@@ -152,9 +203,7 @@ fn mark_as_temporary(element: &mut Element) {
 
 /// The node of every active primitive in a resource.
 fn active_nodes<'f>(facts: &'f Facts, id: &str) -> Vec<&'f str> {
-    let leaves = facts.rsc_named(id).map(|rsc| facts.leaves(rsc));
-    let leaves = leaves.into_iter().flatten();
-    let nodes = leaves.flat_map(|leaf| &facts.rscs[leaf].active);
+    let nodes = primitives(facts, id).flat_map(|it| &it.active);
     nodes.map(|node| facts.nodes[*node].name.as_str()).collect()
 }
 
@@ -209,46 +258,43 @@ fn wait_until(
     condition: impl Fn(&Facts, &str) -> bool,
 ) -> Result<(), Failure> {
     let deadline = deadline.unwrap_or_else(|| Mono::now().plus(WAIT_TIMEOUT_MS));
-    let mut waiting = InterruptibleWait::begin();
-    let mut idle_polls = 0;
+    let mut changes = ChangeWait::begin(access);
+    let (mut next_idle_check, mut was_idle) = (Mono::now().plus(IDLE_CHECK_INTERVAL_MS), false);
     loop {
-        let cib = access.cib()?;
+        let checks_idle = Mono::now() >= next_idle_check;
+        let cib = match checks_idle {
+            true => access.cib()?,
+            false => fetch_resources(access, ids)?,
+        };
         let facts = facts_of(&cib);
         // A pending action has not completed yet.
         let busy = |id: &&String| !condition(&facts, id) || is_in_progress(&facts, id);
         let Some(busy) = ids.iter().find(busy) else {
             return Ok(());
         };
-        idle_polls = if plan::is_settled(&cib) {
-            idle_polls + 1
-        } else {
-            0
-        };
-        let why = if idle_polls >= MAX_IDLE_POLLS {
-            "the cluster is idle"
+        let mut stays_idle = false;
+        if checks_idle {
+            let is_idle = plan::is_settled(&cib);
+            (stays_idle, was_idle) = (was_idle && is_idle, is_idle);
+            next_idle_check = Mono::now().plus(IDLE_CHECK_INTERVAL_MS);
+        }
+        let (exit, why) = if stays_idle {
+            (CrmExit::ERROR, "the cluster is idle")
         } else if Mono::now() >= deadline {
-            "timed out"
+            (CrmExit::TIMEOUT, "timed out")
         } else {
-            waiting.show_progress(&format!("{what} of {busy}"));
-            waiting.pause(Duration::from_millis(100))?;
+            changes.next(access, &format!("{what} of {busy}"), deadline)?;
             continue;
         };
         let text = format!("failed to {what} {busy:?}: {why}");
-        let exit = if idle_polls >= MAX_IDLE_POLLS {
-            CrmExit::ERROR
-        } else {
-            CrmExit::TIMEOUT
-        };
         return Err(Failure::new(exit, text).with_hint(format!("crm explain {busy}")));
     }
 }
 
-/// Number of consecutive polls that must find the cluster idle before the wait fails. A single poll
-/// is not enough, because the DC may not have seen the preceding CIB write yet.
-const MAX_IDLE_POLLS: u32 = 10;
+/// The least time between two checks for an idle cluster, which need the whole CIB. The wait fails if
+/// two in a row find it idle. One is not enough, because an agent's last writes may follow its result.
+const IDLE_CHECK_INTERVAL_MS: u64 = 1_000;
 
 fn is_in_progress(facts: &Facts, id: &str) -> bool {
-    let leaves = facts.rsc_named(id).map(|rsc| facts.leaves(rsc));
-    let mut leaves = leaves.into_iter().flatten();
-    leaves.any(|leaf| facts.rscs[leaf].pending.is_some())
+    primitives(facts, id).any(|it| it.pending.is_some())
 }

@@ -299,6 +299,38 @@ impl Client {
     }
 }
 
+/// A subscription to CIB changes, for a tool that has no async runtime.
+pub struct BlockingSubscription {
+    notices: Pin<Box<dyn Stream<Item = Result<ChangeNotice, Error>>>>,
+    _client: Client,
+    runtime: tokio::runtime::Runtime,
+}
+
+impl BlockingSubscription {
+    /// Subscribes to future changes. Returns `None` unless the daemon accepts within `limit`.
+    pub fn open(socket: &Path, limit: Duration) -> Option<Self> {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_all().build().ok()?;
+        let subscribe = async {
+            let mut client = Client::connect(socket).await.ok()?;
+            Some((client.subscribe().await.ok()?, client))
+        };
+        let subscribed = runtime.block_on(async { tokio::time::timeout(limit, subscribe).await });
+        let (notices, client) = subscribed.ok()??;
+        Some(Self {
+            notices: Box::pin(notices),
+            _client: client,
+            runtime,
+        })
+    }
+
+    /// Waits for a change, or for the end of the subscription. Returns false on timeout.
+    pub fn wait(&mut self, limit: Duration) -> bool {
+        let next = async { tokio::time::timeout(limit, self.notices.next()).await };
+        self.runtime.block_on(next).is_ok()
+    }
+}
+
 fn permission_denied_error(socket: &str) -> Error {
     let uid = nix::unistd::geteuid();
     Error::Refused {

@@ -26,7 +26,10 @@ pub mod tls;
 pub mod types;
 mod web_auth;
 
-pub use admin::{Client, call_all_blocking, call_blocking, reload_marker, serve as serve_tools};
+pub use admin::{
+    BlockingSubscription, Client, call_all_blocking, call_blocking, reload_marker,
+    serve as serve_tools,
+};
 pub use authorise::{AccessGrant, AuthorizationError, authorise};
 pub use calls::{AdminCall, CallDecodeError, Question};
 pub use cluster_request::{CLUSTER_CALL, ClusterRequest};

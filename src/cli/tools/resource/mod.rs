@@ -17,7 +17,7 @@ mod why;
 use crate::{
     failure::Failure,
     ops::{
-        facts::{facts_of, find_resource, require_node, running_on},
+        facts::{facts_of, fetch_resources, find_resource, require_node, running_on},
         object::{self, AttributeSetKind},
         resource::{self, unknown_resource_error},
         restart,
@@ -370,7 +370,7 @@ fn operations(tool: &mut Tool, options: &CrmResourceArgs, active: bool) -> Resul
 
 fn restart(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     let id = options.require_resource()?.to_owned();
-    let facts = facts_of(&tool.access.cib()?);
+    let facts = facts_of(&fetch_resources(&mut *tool.access, &[&id])?);
     if running_on(&facts, &id).is_none() && find_resource(&facts, &id).is_some() {
         let message = format!("{id} is not running anywhere and so cannot be restarted");
         return Err(Failure::new(CrmExit::NO_SUCH, message));
