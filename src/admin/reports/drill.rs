@@ -12,7 +12,7 @@ use crate::{
     cib::Cib,
     clock,
     failure::Failure,
-    ops::{cluster::cluster_status, facts::facts_of},
+    ops::cluster::cluster_status,
     policy::facts::{Facts, Node},
     terms::CrmExit,
 };
@@ -106,7 +106,7 @@ impl From<&DrillResult> for DrillReport {
 }
 
 fn resource_outcome(result: &DrillResult, rsc: &str, outcome: &DrillOutcome) -> ResourceOutcome {
-    let downtime = result.interruptions.iter().find(|it| it.rsc == rsc);
+    let downtime = result.interruption(rsc);
     let wait = result.waits.get(rsc);
     let (keyword, nodes, why) = match outcome {
         DrillOutcome::Stays => ("survives", None, None),
@@ -151,20 +151,21 @@ pub enum Scenario {
 pub fn simulate(
     access: &mut dyn Access,
     cib: &Cib,
+    facts: &Facts,
     scenario: &Scenario,
 ) -> Result<Vec<DrillResult>, Failure> {
     let cluster = match access.live() {
         true => Some(cluster_status(access)?),
         false => None,
     };
-    let input = clock::input_at(clock::wall_s());
-    let facts = facts_of(cib);
-    let votes = VoterAvailability::from_status(cluster.as_ref(), &facts);
-    failures(&facts, &votes, scenario)?
+    let mut drill = forecast::Drill::new(cib.root(), &clock::input_at(clock::wall_s()));
+    let votes = VoterAvailability::from_status(cluster.as_ref(), facts);
+    failures(facts, &votes, scenario)?
         .iter()
         .map(|failure| {
-            let waits = takeover::takeover_delays(cib, &facts, cluster.as_ref(), &failure.nodes);
-            forecast::simulate_failure(cib.root(), failure, &input)
+            let waits = takeover::takeover_delays(cib, facts, cluster.as_ref(), &failure.nodes);
+            drill
+                .simulate(failure)
                 .map(|it| DrillResult { waits, ..it })
         })
         .collect::<Result<_, _>>()

@@ -35,8 +35,8 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
         shell.warn(&warning);
     }
     let cib = shell.access.deciding()?;
-    let results = simulate(&mut *shell.access, &cib, &scenario)?;
     let facts = facts_of(&cib);
+    let results = simulate(&mut *shell.access, &cib, &facts, &scenario)?;
     if drill.really {
         return live::run(shell, drill, &cib, &results);
     }

@@ -56,7 +56,8 @@ pub(super) fn run_drill(request: &mut ApiRequest) -> Result<ApiResponse, Problem
         (None, None) => Scenario::EachNode,
     };
     let cib = request.access.deciding()?;
-    let verdicts = simulate(&mut request.access, &cib, &scenario)?;
+    let facts = systole_admin::ops::facts::facts_of(&cib);
+    let verdicts = simulate(&mut request.access, &cib, &facts, &scenario)?;
     let drills = verdicts.iter().map(DrillReport::from).collect();
     ApiResponse::json(Drills { drills })
 }

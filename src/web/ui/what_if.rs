@@ -118,7 +118,7 @@ pub(super) fn render_outcome(locale: Locale, outcome: &DrillOutcome) -> Markup {
 
 /// Renders the predicted downtime, as a suffix to the outcome.
 pub(super) fn render_downtime(locale: Locale, result: &DrillResult, rsc: &str) -> Markup {
-    let found = result.interruptions.iter().find(|it| it.rsc == rsc);
+    let found = result.interruption(rsc);
     let text = found.and_then(|it| locale.predicted_downtime(it));
     html! { @if let Some(text) = text { (locale.list_separator()) (text) } }
 }

@@ -1,6 +1,8 @@
 //! Checks based on the CIB alone: disabled safety features, leftover constraints and single points
 //! of failure.
 
+use std::collections::BTreeSet;
+
 use super::{DoctorInput, Finding, Severity};
 use crate::{
     analysis::{forecast, quorum::VoterAvailability, validate},
@@ -284,7 +286,7 @@ fn check_spelling(input: &DoctorInput<'_>) -> Vec<Finding> {
 
 /// Reports resources without a recurring monitor.
 fn check_monitors(input: &DoctorInput<'_>) -> Vec<Finding> {
-    let mut seen = Vec::new();
+    let mut seen = BTreeSet::new();
     let mut found = Vec::new();
     for rsc in input.facts.rscs.iter() {
         let is_monitored = rsc
@@ -295,10 +297,9 @@ fn check_monitors(input: &DoctorInput<'_>) -> Vec<Finding> {
             && !rsc.flags.removed
             && !rsc.flags.internal
             && !rsc.flags.connection;
-        if !is_relevant || is_monitored || seen.contains(&rsc.xml_id) {
+        if !is_relevant || is_monitored || !seen.insert(&rsc.xml_id) {
             continue;
         }
-        seen.push(rsc.xml_id.clone());
         let id = &rsc.xml_id;
         found.push(Finding {
             severity: Severity::Warning,
@@ -368,6 +369,16 @@ fn check_failover_history(input: &DoctorInput<'_>) -> Vec<Finding> {
     if all.len() < 2 {
         return Vec::new();
     }
+    let runs = facts.history.iter().filter(|entry| {
+        entry.recorded.ops.iter().any(|op| {
+            let started = matches!(
+                op.task,
+                Verb::Start | Verb::Stop | Verb::Promote | Verb::MigrateFrom
+            );
+            started || (op.interval_ms > 0 && op.rc == Some(0))
+        })
+    });
+    let runs = BTreeSet::from_iter(runs.filter_map(|it| Some((it.rsc?, it.node))));
     let mut found = Vec::new();
     for rsc in facts.rscs.indexes() {
         let it = &facts.rscs[rsc];
@@ -384,16 +395,8 @@ fn check_failover_history(input: &DoctorInput<'_>) -> Vec<Finding> {
         if !is_single_instance {
             continue;
         }
-        let ran_elsewhere = facts.history.iter().any(|entry| {
-            let ran = entry.recorded.ops.iter().any(|op| {
-                let started = matches!(
-                    op.task,
-                    Verb::Start | Verb::Stop | Verb::Promote | Verb::MigrateFrom
-                );
-                started || (op.interval_ms > 0 && op.rc == Some(0))
-            });
-            entry.rsc == Some(rsc) && entry.node != *node && ran
-        });
+        let ran_elsewhere =
+            (facts.nodes.indexes()).any(|on| on != *node && runs.contains(&(rsc, on)));
         let allowed = it
             .allowed
             .iter()
@@ -426,7 +429,7 @@ fn check_single_node_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
     if all.len() < 2 {
         return Vec::new();
     }
-    let policy_input = crate::clock::input_at(input.now_s);
+    let mut drill = forecast::Drill::new(input.cib.root(), &crate::clock::input_at(input.now_s));
     let mut found = Vec::new();
     for node in all {
         if facts
@@ -441,8 +444,7 @@ fn check_single_node_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
             name: node.clone(),
             nodes: lost,
         };
-        let Ok(result) = forecast::simulate_failure(input.cib.root(), &failure, &policy_input)
-        else {
+        let Ok(result) = drill.simulate(&failure) else {
             continue;
         };
         let (lost, causes): (Vec<_>, Vec<_>) = result.losses().unzip();

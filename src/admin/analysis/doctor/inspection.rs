@@ -33,14 +33,14 @@ const DRBDADM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Returns the unmet prerequisites on `node`, for its health report. `agent_path` is the
 /// `PATH` of agents. Blocks on the file system.
 pub async fn report(cib: &Cib, node: &str, agent_path: &str) -> Problems {
-    let mut problems = inspect(cib, node, agent_path).await;
-    problems.extend(inspect_host(cib, node).map(|problem| (String::new(), problem)));
+    let facts = facts_of(cib);
+    let mut problems = inspect(cib, &facts, node, agent_path).await;
+    problems.extend(inspect_host(&facts, node).map(|problem| (String::new(), problem)));
     problems
 }
 
 /// Checks what the kernel grants this process. It matters only if there is a node to fail over to.
-fn inspect_host(cib: &Cib, node: &str) -> impl Iterator<Item = Problem> + use<> {
-    let facts = facts_of(cib);
+fn inspect_host(facts: &Facts, node: &str) -> impl Iterator<Item = Problem> + use<> {
     let is_relevant = facts.nodes.iter().count() > 1;
     let runs_resources = facts.node_by_name(node).is_some();
     let is_refused = || {
@@ -55,8 +55,7 @@ fn inspect_host(cib: &Cib, node: &str) -> impl Iterator<Item = Problem> + use<> 
     problems.into_iter().flatten()
 }
 
-async fn inspect(cib: &Cib, node: &str, agent_path: &str) -> Problems {
-    let facts = facts_of(cib);
+async fn inspect(cib: &Cib, facts: &Facts, node: &str, agent_path: &str) -> Problems {
     let Some(node_index) = facts.node_by_name(node) else {
         return Problems::new();
     };
@@ -75,13 +74,13 @@ async fn inspect(cib: &Cib, node: &str, agent_path: &str) -> Problems {
         let origin = rsc.agent.provider.as_deref().unwrap_or(&rsc.agent.class);
         let agent = (origin, &*rsc.agent.kind);
         let programs = required_program(agent, param);
-        if programs.is_empty() || is_banned(cib, &facts, index, node) {
+        if programs.is_empty() || is_banned(cib, facts, index, node) {
             continue;
         }
         let id = rsc.xml_id.to_string();
         let Some(program) = programs.iter().find_map(|it| find_program(it, agent_path)) else {
             let program = programs[0].clone();
-            let problem = match may_be_banned(cib, &facts, index, node) {
+            let problem = match may_be_banned(cib, facts, index, node) {
                 true => Problem::ProgramPossiblyNeeded { program },
                 false => Problem::ProgramMissing { program },
             };

@@ -6,7 +6,7 @@ use super::durations::strip_instance_number;
 use crate::{
     graph::{ActionKind, Task},
     ops::plan,
-    policy::{Input, Outcome, facts::Facts, schedule},
+    policy::{Input, Outcome, SchedulerCache, facts::Facts, schedule_cached},
     simulate::{self, KnownResources, WorkingCib},
     terms::{Role, Verb},
     xml::Element,
@@ -109,13 +109,12 @@ pub fn current_placement(facts: &Facts) -> PlacementMap {
     found
 }
 
-/// Whether the resource is an orphan: removed from the configuration but still active.
-pub(crate) fn is_orphan(facts: &Facts, rsc: &str) -> bool {
-    let all = facts.rscs.iter();
-    let mut instances = all.filter(|it| it.xml_id.as_str() == rsc);
-    // Require all instances to be marked as removed. One is not enough, because a clone that is
-    // still configured also marks its instances beyond `clone-max` as removed.
-    instances.all(|it| it.flags.removed)
+/// Returns the ids of the resources that are no orphans, which are active but not configured.
+pub(super) fn configured_resources(facts: &Facts) -> BTreeSet<&str> {
+    // One instance is enough, because a clone that is still configured also marks its instances
+    // beyond `clone-max` as removed.
+    let instances = facts.rscs.iter().filter(|it| !it.flags.removed);
+    instances.map(|it| it.xml_id.as_str()).collect()
 }
 
 /// Simulates transitions until the cluster converges, or until `MAX_TRANSITIONS` is reached.
@@ -123,10 +122,19 @@ pub fn simulate_until_stable(
     cib: &Element,
     input: &Input,
 ) -> Result<SimulationRun, simulate::Error> {
+    simulate_cached(cib, input, &mut SchedulerCache::default())
+}
+
+/// Like [`simulate_until_stable`], and reuses what earlier runs have read from the same elements.
+pub(super) fn simulate_cached(
+    cib: &Element,
+    input: &Input,
+    cache: &mut SchedulerCache,
+) -> Result<SimulationRun, simulate::Error> {
     let mut cib = cib.clone();
     let mut rounds: Vec<SimulatedTransition> = Vec::new();
     let (last, converged) = loop {
-        let outcome = schedule(&cib, input);
+        let outcome = schedule_cached(&cib, input, cache);
         // Ignore pseudo actions. They change nothing, and when utilization is in use, every graph
         // contains some.
         let idle = outcome

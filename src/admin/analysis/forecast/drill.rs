@@ -2,10 +2,13 @@
 //! coordinator would write it, and the resulting transitions are simulated. Each resource survives,
 //! moves, or is lost for a stated reason.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    converge::{PlacementMap, SimulationRun, simulate_until_stable},
+    converge::{
+        PlacementMap, SimulationRun, configured_resources, current_placement, simulate_cached,
+    },
     durations::OperationDurations,
     latent_faults::{self, FaultBans},
     outage::{Interruption, interruptions_after},
@@ -13,8 +16,9 @@ use super::{
 use crate::{
     analysis::explain,
     policy::{
-        Input, Outcome,
+        Input, Outcome, SchedulerCache,
         facts::{self, Facts, options::PlacementStrategy},
+        schedule,
     },
     simulate::{self, WorkingCib},
     terms::Role,
@@ -88,7 +92,7 @@ pub struct DrillResult {
     pub failure: FailureScenario,
     /// Outcome for each primitive that was running.
     pub fates: Vec<(String, DrillOutcome)>,
-    /// Downtime of the affected resources.
+    /// Downtime of the affected resources by id, and then that of promoted roles by id.
     pub interruptions: Vec<Interruption>,
     /// Nodes that are fenced.
     pub fenced: Vec<String>,
@@ -99,6 +103,16 @@ pub struct DrillResult {
 }
 
 impl DrillResult {
+    /// Returns the downtime of a resource or of its promoted role, if it has any.
+    pub fn interruption(&self, rsc: &str) -> Option<&Interruption> {
+        let all = &self.interruptions;
+        let find = |promoted| {
+            let found = all.binary_search_by_key(&(promoted, rsc), |it| (it.promoted, &it.rsc));
+            found.ok().map(|at| &all[at])
+        };
+        find(false).or_else(|| find(true))
+    }
+
     /// Returns the lost resources.
     pub fn lost_resources(&self) -> impl Iterator<Item = &str> {
         self.losses().map(|(rsc, _)| rsc)
@@ -118,105 +132,140 @@ impl DrillResult {
     }
 }
 
-/// Simulates a failure.
-pub fn simulate_failure(
-    cib: &Element,
-    failure: &FailureScenario,
-    input: &Input,
-) -> Result<DrillResult, simulate::Error> {
-    let before = facts::read(cib, input);
-    let placement = super::converge::current_placement(&before);
-    let durations = OperationDurations::from_cib(cib);
-    let survivors = before
-        .nodes
-        .iter()
-        .filter(|node| node.online && !failure.nodes.iter().any(|lost| node.name == **lost));
-    let mut survivors: Vec<(String, String)> = survivors
-        .map(|node| (node.id.to_string(), node.name.to_string()))
-        .collect();
-    survivors.sort();
-    let Some((coordinator, _)) = survivors.first() else {
-        return Ok(total_loss_result(failure, &placement));
-    };
-    // If fencing is enabled but there is neither a fence device nor quorum, the policy engine
-    // schedules nothing. Each node nevertheless stops its resources when its run lease expires.
-    // Model these stops by simulating with fencing disabled.
-    let fences = before.options.fencing_enabled
-        && (before.fence_device_known || failure.quorate != Some(false));
-    let unfenced = before.options.fencing_enabled && !fences;
-    let mut faulty = if unfenced {
-        without_fencing(cib)
-    } else {
-        cib.clone()
-    };
-    let bans = FaultBans::new(&before);
-    bans.add_to(&mut faulty);
-    let mut working_cib = WorkingCib::new(&faulty, input.now_s);
-    working_cib.set("dc-uuid", coordinator);
-    for node in &failure.nodes {
-        if fences {
-            working_cib.set_membership(node, false, true)?;
-        } else {
-            // Without fencing, the coordinator records the loss only after the loss is proven. It
-            // then discards the node's state.
-            working_cib.take_down(node, None)?;
-        }
-    }
-    let input = Input {
-        quorum: failure.quorate.or(input.quorum),
+/// Simulates failures of one cluster state. It reads that state once, and its scheduler runs share
+/// a cache.
+pub struct Drill<'a> {
+    cib: &'a Element,
+    input: Input,
+    before: Facts,
+    placement: PlacementMap,
+    durations: OperationDurations,
+    bans: FaultBans,
+    cache: SchedulerCache,
+}
+
+fn unexplained(input: &Input) -> Input {
+    Input {
+        causes: false,
+        scores: false,
         ..input.clone()
-    };
-    let run = simulate_until_stable(working_cib.cib(), &input)?;
-    let outcomes = placement
-        .iter()
-        .filter(|(rsc, nodes)| !nodes.is_empty() && !super::converge::is_orphan(&before, rsc))
-        .map(|(rsc, nodes)| (rsc.clone(), resource_outcome(rsc, nodes, &run, failure)));
-    let mut fates: Vec<_> = outcomes.collect();
-    let obstacle = fences
-        .then(|| latent_faults::fencing_obstacle(cib, &before, &failure.nodes, &input))
-        .flatten();
-    let no_quorum = (failure.quorate == Some(false))
-        .then(|| latent_faults::quorum_obstacle(cib, &before, &failure.nodes))
-        .flatten();
-    let mut interruptions =
-        interruptions_after(&failure.nodes, &placement, &run.rounds, &durations);
-    for (rsc, fate) in &mut fates {
-        match (&mut *fate, &obstacle) {
-            (DrillOutcome::Lost { why }, _) => {
-                bans.translate(why);
-                why.extend(no_quorum.iter().map(|it| format!(" ({it})")));
-            }
-            (DrillOutcome::Moves { .. } | DrillOutcome::Promotes { .. }, Some((node, why)))
-                if latent_faults::awaits_fencing(cib, &before, rsc, node) =>
-            {
-                let why = format!("{node} cannot be fenced: {why}");
-                *fate = DrillOutcome::Lost { why };
-                interruptions
-                    .iter_mut()
-                    .filter(|it| it.rsc == *rsc)
-                    .for_each(|it| it.ms = None);
-            }
-            _ => {}
+    }
+}
+
+impl<'a> Drill<'a> {
+    /// Reads the state before any failure.
+    pub fn new(cib: &'a Element, input: &Input) -> Self {
+        let mut cache = SchedulerCache::default();
+        let before = facts::read_cached(cib, &unexplained(input), &mut cache);
+        Self {
+            cib,
+            input: input.clone(),
+            placement: current_placement(&before),
+            durations: OperationDurations::from_cib(cib),
+            bans: FaultBans::new(&before),
+            before,
+            cache,
         }
     }
-    // A fence device is no service, and need not run to be used.
-    let is_device = |id: &str| {
-        before
-            .rscs
+
+    /// Simulates a failure.
+    pub fn simulate(&mut self, failure: &FailureScenario) -> Result<DrillResult, simulate::Error> {
+        let (cib, before, placement) = (self.cib, &self.before, &self.placement);
+        let survivors = before
+            .nodes
             .iter()
-            .any(|it| it.xml_id.as_str() == id && it.flags.fence_device)
-    };
-    fates.retain(|(rsc, fate)| !fate.is_lost() || !is_device(rsc));
-    let mut fenced = fenced_nodes(&run);
-    fenced.retain(|it| obstacle.as_ref().is_none_or(|(node, _)| node != it));
-    Ok(DrillResult {
-        failure: failure.clone(),
-        fates,
-        interruptions,
-        fenced,
-        capacity: remaining_capacity(&run.last),
-        waits: Default::default(),
-    })
+            .filter(|node| node.online && !failure.nodes.iter().any(|lost| node.name == **lost));
+        let mut survivors: Vec<(String, String)> = survivors
+            .map(|node| (node.id.to_string(), node.name.to_string()))
+            .collect();
+        survivors.sort();
+        let Some((coordinator, _)) = survivors.first() else {
+            return Ok(total_loss_result(failure, placement));
+        };
+        // If fencing is enabled but there is neither a fence device nor quorum, the policy engine
+        // schedules nothing. Each node nevertheless stops its resources when its run lease expires.
+        // Model these stops by simulating with fencing disabled.
+        let fences = before.options.fencing_enabled
+            && (before.fence_device_known || failure.quorate != Some(false));
+        let unfenced = before.options.fencing_enabled && !fences;
+        let mut faulty = if unfenced {
+            without_fencing(cib)
+        } else {
+            cib.clone()
+        };
+        self.bans.add_to(&mut faulty);
+        let mut working_cib = WorkingCib::new(&faulty, self.input.now_s);
+        working_cib.set("dc-uuid", coordinator);
+        for node in &failure.nodes {
+            if fences {
+                working_cib.set_membership(node, false, true)?;
+            } else {
+                // Without fencing, the coordinator records the loss only after the loss is proven. It
+                // then discards the node's state.
+                working_cib.take_down(node, None)?;
+            }
+        }
+        let input = Input {
+            quorum: failure.quorate.or(self.input.quorum),
+            ..self.input.clone()
+        };
+        let run = simulate_cached(working_cib.cib(), &unexplained(&input), &mut self.cache)?;
+        // Only a lost resource needs the causes of the last decision.
+        let explained = LazyCell::new(|| schedule(&run.cib, &input));
+        let why_not_running = |rsc: &str| explain::why_not_running(&explained, rsc);
+        let configured = configured_resources(before);
+        let outcomes = placement
+            .iter()
+            .filter(|(rsc, nodes)| !nodes.is_empty() && configured.contains(rsc.as_str()))
+            .map(|(rsc, nodes)| {
+                (
+                    rsc.clone(),
+                    resource_outcome(rsc, nodes, &run.ends, failure, why_not_running),
+                )
+            });
+        let mut fates: Vec<_> = outcomes.collect();
+        let obstacle = fences
+            .then(|| latent_faults::fencing_obstacle(cib, before, &failure.nodes, &input))
+            .flatten();
+        let no_quorum = (failure.quorate == Some(false))
+            .then(|| latent_faults::quorum_obstacle(cib, before, &failure.nodes))
+            .flatten();
+        let mut interruptions =
+            interruptions_after(&failure.nodes, placement, &run.rounds, &self.durations);
+        for (rsc, fate) in &mut fates {
+            match (&mut *fate, &obstacle) {
+                (DrillOutcome::Lost { why }, _) => {
+                    self.bans.translate(why);
+                    why.extend(no_quorum.iter().map(|it| format!(" ({it})")));
+                }
+                (DrillOutcome::Moves { .. } | DrillOutcome::Promotes { .. }, Some((node, why)))
+                    if latent_faults::awaits_fencing(cib, before, rsc, node) =>
+                {
+                    let why = format!("{node} cannot be fenced: {why}");
+                    *fate = DrillOutcome::Lost { why };
+                    interruptions
+                        .iter_mut()
+                        .filter(|it| it.rsc == *rsc)
+                        .for_each(|it| it.ms = None);
+                }
+                _ => {}
+            }
+        }
+        // A fence device is no service, and need not run to be used.
+        let devices = before.rscs.iter().filter(|it| it.flags.fence_device);
+        let devices = BTreeSet::from_iter(devices.map(|it| it.xml_id.as_str()));
+        fates.retain(|(rsc, fate)| !fate.is_lost() || !devices.contains(rsc.as_str()));
+        let mut fenced = fenced_nodes(&run);
+        fenced.retain(|it| obstacle.as_ref().is_none_or(|(node, _)| node != it));
+        Ok(DrillResult {
+            failure: failure.clone(),
+            fates,
+            interruptions,
+            fenced,
+            capacity: remaining_capacity(&run.last),
+            waits: Default::default(),
+        })
+    }
 }
 
 /// Returns a copy of the CIB with fencing disabled.
@@ -265,10 +314,11 @@ fn node_names(nodes: &BTreeMap<String, Role>, promoted: bool) -> Vec<String> {
 fn resource_outcome(
     rsc: &str,
     before: &BTreeMap<String, Role>,
-    run: &SimulationRun,
+    ends: &PlacementMap,
     failure: &FailureScenario,
+    why_not_running: impl Fn(&str) -> String,
 ) -> DrillOutcome {
-    let mut after = run.ends.get(rsc).cloned().unwrap_or_default();
+    let mut after = ends.get(rsc).cloned().unwrap_or_default();
     // Until the loss can be proven, the cluster considers the resource active on the lost node.
     let listed = after.len();
     after.retain(|node, _| !failure.nodes.contains(node));
@@ -279,7 +329,7 @@ fn resource_outcome(
                 "no quorum is left, so it cannot be started elsewhere".to_owned()
             }
             (_, Some(false)) => "no quorum is left, so it is stopped too".to_owned(),
-            (0, _) => explain::why_not_running(&run.last, rsc),
+            (0, _) => why_not_running(rsc),
             _ => "its node cannot be proven to be off".to_owned(),
         };
         return DrillOutcome::Lost { why };

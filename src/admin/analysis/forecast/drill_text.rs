@@ -35,8 +35,7 @@ pub fn outcome_text(outcome: &DrillOutcome) -> String {
 
 /// Describes a resource's downtime, as a suffix to its outcome.
 pub fn downtime_suffix(result: &DrillResult, rsc: &str) -> String {
-    let found = result.interruptions.iter().find(|it| it.rsc == rsc);
-    let Some(it) = found else {
+    let Some(it) = result.interruption(rsc) else {
         return String::new();
     };
     match it {

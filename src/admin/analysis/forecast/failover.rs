@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::converge::SimulationRun;
 use super::latent_faults::fencing_obstacle;
-use super::{ChangeWarning, DrillResult, simulate_failure, single_node_scenarios};
+use super::{ChangeWarning, Drill, DrillResult, single_node_scenarios};
 use crate::{analysis::quorum::VoterAvailability, policy::Input, show::fence_devices};
 
 /// Each node's drill schedules the whole cluster. Above this product of nodes, nodes and resources,
@@ -47,9 +47,9 @@ pub(super) fn lost_failovers(
 /// Returns the resources that some node's loss leaves down, each with such a node and the reason.
 fn losses(run: &SimulationRun, input: &Input) -> BTreeMap<String, (String, String)> {
     let facts = &run.last.facts;
-    let mut found = BTreeMap::new();
+    let (mut drill, mut found) = (Drill::new(&run.cib, input), BTreeMap::new());
     for failure in single_node_scenarios(facts, &VoterAvailability::from_status(None, facts)) {
-        let result = simulate_failure(&run.cib, &failure, input);
+        let result = drill.simulate(&failure);
         for (rsc, why) in result.iter().flat_map(DrillResult::losses) {
             found
                 .entry(rsc.to_owned())

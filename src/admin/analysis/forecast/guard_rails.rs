@@ -6,7 +6,7 @@ use std::fmt;
 
 use systole_protocol::readiness::recorded_faults;
 
-use super::converge::{PlacementMap, SimulationRun, is_orphan};
+use super::converge::{PlacementMap, SimulationRun, configured_resources};
 use crate::{
     analysis::explain,
     policy::{
@@ -227,7 +227,9 @@ pub(super) fn placement_warnings(
     new: &Element,
 ) -> Vec<ChangeWarning> {
     let resources = new.descend(&["configuration", "resources"]);
-    let configured = |rsc: &str| resources.is_some_and(|all| all.find_id(rsc).is_some());
+    let elements = resources.into_iter().flat_map(Element::descendants);
+    let is_configured = BTreeSet::from_iter(elements.filter_map(Element::id));
+    let was_configured = configured_resources(&without.initial_outcome().facts);
     let mut found = Vec::new();
     for rsc in without.standing.keys() {
         let (now, then) = (
@@ -235,10 +237,10 @@ pub(super) fn placement_warnings(
             active_nodes(&with.ends, rsc),
         );
         let stays_without = !active_nodes(&without.ends, rsc).is_empty();
-        if now.is_empty() || !stays_without || is_orphan(&without.initial_outcome().facts, rsc) {
+        if now.is_empty() || !stays_without || !was_configured.contains(rsc.as_str()) {
             continue;
         }
-        if !configured(rsc) {
+        if !is_configured.contains(rsc.as_str()) {
             found.push(ChangeWarning::DeletesRunning {
                 rsc: rsc.clone(),
                 nodes: now,

@@ -20,11 +20,12 @@ mod text;
 pub(super) use converge::SimulationRun;
 pub use converge::{PlacementMap, SimulatedTransition, current_placement, simulate_until_stable};
 pub(crate) use drill::without_fencing;
-pub use drill::{DrillOutcome, DrillResult, FailureScenario, simulate_failure};
+pub use drill::{Drill, DrillOutcome, DrillResult, FailureScenario};
 pub use drill_text::{downtime_suffix, join_names, outcome_text};
 pub(crate) use guard_rails::ChangeWarning;
 pub use objects::{ForecastObject, describe_changes};
 pub use outage::Interruption;
+pub(crate) use single_point::drill_each_node_of;
 pub use single_point::{WorstCase, drill_each_node, single_node_scenarios, worst_cases};
 pub use text::{as_json, as_text};
 

@@ -16,7 +16,7 @@ use super::{
     durations::{OperationDurations, strip_instance_number},
 };
 use crate::{
-    graph::{Action, ActionId, ActionKind, Graph, Task},
+    graph::{Action, ActionId, ActionKind, Graph, Synapse, Task},
     terms::{Role, Verb},
 };
 
@@ -79,10 +79,11 @@ fn interruptions_in_graphs(
     let (mut begin, mut worst) = (0, 0);
     let mut fencing = false;
     for graph in graphs {
-        let expected = timeline(graph, |action| times.expected_ms(action).unwrap_or(0));
-        let longest = timeline(graph, |action| action.timeout_ms().unwrap_or(0));
+        let order = topological_order(graph);
+        let expected = timeline(&order, |action| times.expected_ms(action).unwrap_or(0));
+        let longest = timeline(&order, |action| action.timeout_ms().unwrap_or(0));
         fencing |= graph.actions().any(Action::kills_node);
-        for action in topological_order(graph) {
+        for Synapse { action, .. } in order {
             let (from, to) = expected[&action.id];
             let (worst_from, worst_to) = longest[&action.id];
             let known = action.kind != ActionKind::Resource || times.expected_ms(action).is_some();
@@ -105,16 +106,29 @@ fn interruptions_in_graphs(
     }
     // The sort is stable, so simultaneous events keep their graph order.
     events.sort_by_key(|timed| timed.ms);
+    // The positions of each resource's events, and those of the node losses, which concern all.
+    let (mut by_resource, mut losses) = (BTreeMap::<_, Vec<usize>>::new(), Vec::new());
+    for (at, timed) in events.iter().enumerate() {
+        match &timed.event {
+            AvailabilityEvent::Up(id, ..) | AvailabilityEvent::Down(id, ..) => {
+                by_resource.entry(id).or_default().push(at);
+            }
+            AvailabilityEvent::Lost(_) => losses.push(at),
+        }
+    }
     let mut found = Vec::new();
     for promoted in [false, true] {
         for (rsc, nodes) in placement {
+            let own = by_resource.get(rsc).into_iter().flatten();
+            let positions = BTreeSet::from_iter(own.chain(&losses));
+            let events = positions.into_iter().map(|at| &events[*at]);
             let has_role = |role: &Role| !promoted || *role == Role::Promoted;
             let active: BTreeSet<String> = nodes
                 .iter()
                 .filter(|(_, role)| has_role(role))
                 .map(|(node, _)| node.clone())
                 .collect();
-            found.extend(compute_downtime(rsc, promoted, active, &events, fencing));
+            found.extend(compute_downtime(rsc, promoted, active, events, fencing));
         }
     }
     // If a resource is down entirely, do not also report the downtime of its promoted role.
@@ -127,11 +141,11 @@ fn interruptions_in_graphs(
     found
 }
 
-fn compute_downtime(
+fn compute_downtime<'a>(
     rsc: &str,
     promoted: bool,
     mut active: BTreeSet<String>,
-    events: &[TimedEvent],
+    events: impl Iterator<Item = &'a TimedEvent>,
     fencing: bool,
 ) -> Option<Interruption> {
     let (mut since, mut total, mut worst) = (None, 0, 0);
@@ -140,10 +154,10 @@ fn compute_downtime(
     for timed in events {
         let before = active.len();
         match &timed.event {
-            AvailabilityEvent::Up(id, node, role) if id == rsc && *role == promoted => {
+            AvailabilityEvent::Up(_, node, role) if *role == promoted => {
                 active.insert(node.clone());
             }
-            AvailabilityEvent::Down(id, node, role) if id == rsc && *role == promoted => {
+            AvailabilityEvent::Down(_, node, role) if *role == promoted => {
                 active.remove(node);
             }
             AvailabilityEvent::Lost(node) => {
@@ -206,8 +220,9 @@ fn availability_events(action: &Action) -> Vec<(AvailabilityEvent, bool)> {
     }
 }
 
-/// Returns the actions in topological order.
-fn topological_order(graph: &Graph) -> Vec<&Action> {
+/// Returns the synapses in topological order. One that depends on an action outside the graph never
+/// starts, so it is omitted.
+fn topological_order(graph: &Graph) -> Vec<&Synapse> {
     let mut done: BTreeSet<ActionId> = BTreeSet::new();
     let mut order = Vec::new();
     loop {
@@ -216,7 +231,7 @@ fn topological_order(graph: &Graph) -> Vec<&Action> {
             let id = synapse.action.id;
             let ready = synapse.inputs.iter().all(|input| done.contains(input));
             if ready && done.insert(id) {
-                order.push(&synapse.action);
+                order.push(synapse);
             }
         }
         if order.len() == before {
@@ -225,17 +240,11 @@ fn topological_order(graph: &Graph) -> Vec<&Action> {
     }
 }
 
-/// Returns each action's start and end time. An action that depends on an action outside the graph
-/// never starts, so it is omitted.
-fn timeline(graph: &Graph, ms: impl Fn(&Action) -> u64) -> BTreeMap<ActionId, (u64, u64)> {
-    let inputs: BTreeMap<ActionId, &[ActionId]> = graph
-        .synapses
-        .iter()
-        .map(|synapse| (synapse.action.id, synapse.inputs.as_slice()))
-        .collect();
+/// Returns each action's start and end time.
+fn timeline(order: &[&Synapse], ms: impl Fn(&Action) -> u64) -> BTreeMap<ActionId, (u64, u64)> {
     let mut times: BTreeMap<ActionId, (u64, u64)> = BTreeMap::new();
-    for action in topological_order(graph) {
-        let ends = inputs[&action.id].iter().map(|input| times[input].1);
+    for Synapse { action, inputs, .. } in order {
+        let ends = inputs.iter().map(|input| times[input].1);
         let from = ends.max().unwrap_or(0);
         let duration_ms = match action.kind {
             ActionKind::Resource => ms(action),
@@ -249,7 +258,7 @@ fn timeline(graph: &Graph, ms: impl Fn(&Action) -> u64) -> BTreeMap<ActionId, (u
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::graph::{NodeRef, RscRef, Synapse};
+    use crate::graph::{NodeRef, RscRef};
     use crate::xml::{Limits, parse};
 
     fn graph(steps: &[(&str, &str, &str, &[u32])]) -> Graph {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{DrillResult, FailureScenario, simulate_failure};
+use super::{Drill, DrillResult, FailureScenario};
 use crate::{
     analysis::quorum::VoterAvailability, cib::Cib, clock, ops::facts::facts_of,
     policy::facts::Facts, rpc::ClusterStatus, simulate,
@@ -37,17 +37,22 @@ pub fn drill_each_node(
     cib: &Cib,
     cluster: Option<&ClusterStatus>,
 ) -> Result<Vec<DrillResult>, simulate::Error> {
+    drill_each_node_of(cib, &facts_of(cib), cluster)
+}
+
+/// Like [`drill_each_node`], for a caller that has the facts.
+pub(crate) fn drill_each_node_of(
+    cib: &Cib,
+    facts: &Facts,
+    cluster: Option<&ClusterStatus>,
+) -> Result<Vec<DrillResult>, simulate::Error> {
     // The host that would take over is not in this cluster.
     if crate::analysis::pair::is_enabled(cib) {
         return Ok(Vec::new());
     }
-    let facts = facts_of(cib);
-    let input = clock::input_at(clock::wall_s());
-    let failures = single_node_scenarios(&facts, &VoterAvailability::from_status(cluster, &facts));
-    let results = failures.iter();
-    results
-        .map(|failure| simulate_failure(cib.root(), failure, &input))
-        .collect()
+    let failures = single_node_scenarios(facts, &VoterAvailability::from_status(cluster, facts));
+    let mut drill = Drill::new(cib.root(), &clock::input_at(clock::wall_s()));
+    failures.iter().map(|it| drill.simulate(it)).collect()
 }
 
 /// Returns the worst case for each running resource.
@@ -58,7 +63,7 @@ pub fn worst_cases(
     let mut found: BTreeMap<String, WorstCase> = BTreeMap::new();
     for result in drill_each_node(cib, Some(cluster))? {
         for (rsc, outcome) in &result.fates {
-            let downtime = result.interruptions.iter().find(|it| it.rsc == *rsc);
+            let downtime = result.interruption(rsc);
             let downtime_ms = downtime.map_or(Some(0), |it| it.ms.filter(|_| it.known));
             let worst = found.entry(rsc.clone()).or_insert(WorstCase {
                 survives: true,

@@ -249,7 +249,9 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
         node.push(own.with_child(pair));
     }
     let now = converge(&start);
-    let result = simulate_failure(&now, &lost("n1", true), &input()).expect("drill succeeds");
+    let result = Drill::new(&now, &input())
+        .simulate(&lost("n1", true))
+        .expect("drill succeeds");
     let outcome_of = |rsc: &str| {
         let found = result.fates.iter().find(|(id, _)| id == rsc);
         found.map(|(_, outcome_of)| outcome_of.clone()).expect(rsc)
@@ -278,10 +280,14 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
         .collect();
     assert_eq!(downtime, ["db", "pinned"]);
 
-    let other = simulate_failure(&now, &lost("n2", true), &input()).expect("drill succeeds");
+    let other = Drill::new(&now, &input())
+        .simulate(&lost("n2", true))
+        .expect("drill succeeds");
     assert_eq!(other.lost_resources().count(), 0);
 
-    let cut_off = simulate_failure(&now, &lost("n1", false), &input()).expect("drill succeeds");
+    let cut_off = Drill::new(&now, &input())
+        .simulate(&lost("n1", false))
+        .expect("drill succeeds");
     assert!(
         cut_off.lost_resources().any(|rsc| rsc == "web"),
         "no quorum, nothing runs"
@@ -298,10 +304,14 @@ fn drill_fences_failed_node_when_fencing_is_enabled() {
         .next()
         .cloned()
         .expect("it runs");
-    let result = simulate_failure(&now, &lost(&db, true), &input()).expect("drill succeeds");
+    let result = Drill::new(&now, &input())
+        .simulate(&lost(&db, true))
+        .expect("drill succeeds");
     assert_eq!(result.fenced, [db.as_str()]);
     assert_eq!(result.lost_resources().count(), 0);
-    let result = simulate_failure(&now, &lost(&db, false), &input()).expect("drill succeeds");
+    let result = Drill::new(&now, &input())
+        .simulate(&lost(&db, false))
+        .expect("drill succeeds");
     assert!(
         result.lost_resources().any(|rsc| rsc == "db"),
         "without quorum there is no fencing and no recovery: {result:?}"
@@ -311,7 +321,9 @@ fn drill_fences_failed_node_when_fencing_is_enabled() {
         nodes: vec!["n1".into(), "n2".into()],
         quorate: Some(false),
     };
-    let result = simulate_failure(&now, &all, &input()).expect("drill succeeds");
+    let result = Drill::new(&now, &input())
+        .simulate(&all)
+        .expect("drill succeeds");
     assert_eq!(result.lost_resources().count(), 2);
 }
 
@@ -322,7 +334,9 @@ fn survivors_stop_without_quorum_and_fence_device() {
     let configuration = now.child_or_new("configuration");
     let options = configuration.child_or_new("crm_config");
     options.retain_children(|_| false);
-    let result = simulate_failure(&now, &lost("n1", false), &input()).expect("drill succeeds");
+    let result = Drill::new(&now, &input())
+        .simulate(&lost("n1", false))
+        .expect("drill succeeds");
     assert_eq!(result.lost_resources().collect::<Vec<_>>(), ["web"]);
 }
 
@@ -332,7 +346,9 @@ fn drill_includes_clone_with_fewer_instances_than_nodes() {
         "<meta_attributes id='m'><nvpair id='x' name='clone-max' value='1'/></meta_attributes>";
     let clone = format!("<clone id='c'>{}{clone_max}</clone>", dummy("web", ""));
     let now = converge(&cib(NO_FENCING, &clone, ""));
-    let result = simulate_failure(&now, &lost("n2", true), &input()).expect("drill succeeds");
+    let result = Drill::new(&now, &input())
+        .simulate(&lost("n2", true))
+        .expect("drill succeeds");
     let result: Vec<&str> = result.fates.iter().map(|(rsc, _)| rsc.as_str()).collect();
     assert_eq!(result, ["web"]);
 }
@@ -358,4 +374,24 @@ fn change_that_ends_failover_causes_a_warning() {
     assert_eq!(forecast_change(&with(""), &with(preference)).rails, []);
     let both = format!("{ban}{preference}");
     assert_eq!(forecast_change(&with(ban), &with(&both)).rails, []);
+}
+
+#[test]
+fn drills_that_share_their_work_give_the_results_of_separate_ones() {
+    let pinned = "<rsc_location id='l' rsc='b' node='n2' score='-INFINITY'/>";
+    let resources = ["a", "b", "c"].map(|id| dummy(id, "")).concat();
+    let now = converge(&cib(NO_FENCING, &resources, pinned));
+    let mut shared = Drill::new(&now, &input());
+    for (node, quorate) in [("n1", true), ("n2", true), ("n1", false), ("n1", true)] {
+        let failure = lost(node, quorate);
+        let result = shared.simulate(&failure).expect("drill succeeds");
+        assert_eq!(
+            Drill::new(&now, &input()).simulate(&failure),
+            Ok(result.clone())
+        );
+        for (rsc, outcome) in &result.fates {
+            let is_affected = *outcome != DrillOutcome::Stays;
+            assert_eq!(result.interruption(rsc).is_some(), is_affected, "{rsc}");
+        }
+    }
 }

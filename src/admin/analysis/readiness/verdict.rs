@@ -1,12 +1,12 @@
 //! The services that the loss or shutdown of a node would leave down.
 
+use std::collections::BTreeMap;
+
 use super::faults::list;
 use crate::{
     access::{Access, missing_sections},
     analysis::{
-        forecast::{
-            DrillResult, FailureScenario, drill_each_node, simulate_failure, without_fencing,
-        },
+        forecast::{Drill, DrillResult, FailureScenario, drill_each_node_of, without_fencing},
         quorum::VoterAvailability,
     },
     cib::Cib,
@@ -24,18 +24,10 @@ const MAX_DRILL_SIZE: usize = 1_000;
 /// Names the managed resources that are lost, with the cause for the first in the configuration.
 /// The later members of a group only follow it.
 fn describe(result: &DrillResult, facts: &Facts) -> Option<String> {
-    let position = |id: &str| {
-        facts
-            .rscs
-            .iter()
-            .position(|it| it.xml_id.as_str() == id && it.flags.managed)
-    };
-    let mut losses: Vec<_> = result
-        .losses()
-        .filter(|(id, _)| position(id).is_some())
-        .collect();
-    losses.sort_by_cached_key(|(id, _)| position(id));
-    let (ids, causes): (Vec<_>, Vec<_>) = losses.into_iter().unzip();
+    let mut lost = BTreeMap::from_iter(result.losses());
+    let managed = facts.rscs.iter().filter(|it| it.flags.managed);
+    let losses = managed.filter_map(|it| lost.remove_entry(it.xml_id.as_str()));
+    let (ids, causes): (Vec<_>, Vec<_>) = losses.unzip();
     Some(format!("{} would be down: {}", list(&ids), causes.first()?))
 }
 
@@ -51,7 +43,7 @@ pub fn describe_losses(cib: &Cib, facts: &Facts, cluster: &ClusterStatus) -> Vec
     {
         return Vec::new();
     }
-    let results = drill_each_node(cib, Some(cluster)).unwrap_or_default();
+    let results = drill_each_node_of(cib, facts, Some(cluster)).unwrap_or_default();
     let sentence = |it: &DrillResult| {
         Some(format!(
             "without {}, {}",
@@ -102,12 +94,9 @@ pub(crate) fn shutdown_risk_of(
         nodes,
         quorate,
     };
-    let result = simulate_failure(
-        &without_fencing(cib.root()),
-        &failure,
-        &clock::input_at(facts.now_s),
-    )
-    .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))?;
+    let result = Drill::new(&without_fencing(cib.root()), &clock::input_at(facts.now_s))
+        .simulate(&failure)
+        .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))?;
     let no_quorum = (quorate == Some(false)).then(|| "the cluster would lose quorum".to_owned());
     let outage = describe(&result, &facts);
     let has_other_node = (facts.nodes.iter()).any(|it| it.online && it.name != name);
