@@ -7,7 +7,7 @@ use crate::{
     access::Access,
     analysis::{
         explain::DryRunCib,
-        forecast::ChangeWarning,
+        forecast::{ChangeWarning, is_affordable},
         readiness::{newly_tied, summarize_faults},
         service::{Impairment, services},
     },
@@ -16,9 +16,6 @@ use crate::{
     ops::{facts::facts_of, readiness},
     xml::{Element, write},
 };
-
-/// Above this product of nodes, nodes and primitives, a forecast would slow scripts down.
-const MAX_FORECAST_SIZE: usize = 1_000;
 
 /// How thoroughly fence devices are checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,7 +47,7 @@ fn differs(old: &Element, new: &Element, section: &str) -> bool {
 
 fn is_small(cib: &Element) -> bool {
     let count = |tag| cib.descendants().filter(|it| it.is(tag)).count();
-    count("node").pow(2) * count("primitive") <= MAX_FORECAST_SIZE
+    is_affordable(count("node"), count("primitive"))
 }
 
 /// Returns the services that a standby, move or ban would leave down. `change` gets a copy of the CIB.

@@ -4,12 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::converge::SimulationRun;
 use super::latent_faults::fencing_obstacle;
-use super::{ChangeWarning, Drill, DrillResult, single_node_scenarios};
+use super::{ChangeWarning, Drill, DrillResult, is_affordable, single_node_scenarios};
 use crate::{analysis::quorum::VoterAvailability, policy::Input, show::fence_devices};
-
-/// Each node's drill schedules the whole cluster. Above this product of nodes, nodes and resources,
-/// a preview would take too long.
-const MAX_DRILL_SIZE: usize = 20_000;
 
 /// Returns a warning for each running resource that survives any node's loss only without the change.
 pub(super) fn lost_failovers(
@@ -23,7 +19,7 @@ pub(super) fn lost_failovers(
     };
     let facts = &with.last.facts;
     if ["resources", "constraints"].iter().all(is_same)
-        || facts.nodes.len().pow(2) * with.ends.len() > MAX_DRILL_SIZE
+        || !is_affordable(facts.nodes.len(), with.ends.len())
     {
         return Vec::new();
     }
@@ -76,7 +72,7 @@ pub(super) fn unfenceable_nodes(
     let nodes = facts
         .nodes
         .iter()
-        .filter(|_| facts.nodes.len().pow(2) * with.ends.len() <= MAX_DRILL_SIZE);
+        .filter(|_| is_affordable(facts.nodes.len(), with.ends.len()));
     let found = nodes.filter_map(|it| obstacle(with, it.name.as_str()));
     // A node that a new device names wrongly was not covered before either.
     let unknown_targets = |run: &SimulationRun| -> BTreeSet<String> {

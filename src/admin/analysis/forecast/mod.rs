@@ -41,6 +41,13 @@ use crate::{
     xml::Element,
 };
 
+/// Whether a cluster is small enough for forecasts that nobody has asked for. The drill of each node
+/// schedules each resource on each node.
+pub(crate) fn is_affordable(nodes: usize, resources: usize) -> bool {
+    const MAX_SIZE: usize = 30_000;
+    nodes.pow(2) * resources <= MAX_SIZE
+}
+
 /// Predicted effect of a configuration change.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Forecast {

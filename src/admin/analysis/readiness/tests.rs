@@ -2,7 +2,7 @@
 
 use systole_protocol::readiness::{Fault, FaultKind, record_command};
 
-use super::{Dependency, candidates, current_faults};
+use super::{Dependency, candidates, current_faults, describe_losses};
 use crate::analysis::explain::tests::{Cluster, NOW_S};
 use crate::analysis::forecast::drill_each_node;
 use crate::cib::{Cib, apply_to_file};
@@ -87,4 +87,20 @@ fn broken_fence_device_loses_the_resource() {
     let broken = with_fault(&with_fault(&sound, NodeId(2), &fault), NodeId(3), &fault);
     let why = loss(&broken).expect("web is lost");
     assert!(why.contains("login denied"), "{why}");
+}
+
+#[test]
+fn status_forecasts_losses_in_a_large_cluster() {
+    let others = (0..300).map(|n| format!("primitive r{n} ocf:systole:Dummy\n"));
+    let bans = "location not-b web -inf: b\nlocation not-c web -inf: c";
+    let Cluster(cib) = Cluster::new(&[&format!("{}{WEB}\n{bans}", String::from_iter(others))]);
+    let cluster = crate::rpc::ClusterStatus {
+        quorate: true,
+        ..Default::default()
+    };
+    let losses = describe_losses(&cib, &crate::ops::facts::facts_of(&cib), &cluster);
+    assert!(
+        losses[0].starts_with("without a, web would be down"),
+        "{losses:?}"
+    );
 }

@@ -6,7 +6,9 @@ use super::faults::list;
 use crate::{
     access::{Access, missing_sections},
     analysis::{
-        forecast::{Drill, DrillResult, FailureScenario, drill_each_node_of, without_fencing},
+        forecast::{
+            Drill, DrillResult, FailureScenario, drill_each_node_of, is_affordable, without_fencing,
+        },
         quorum::VoterAvailability,
     },
     cib::Cib,
@@ -17,9 +19,6 @@ use crate::{
     rpc::ClusterStatus,
     terms::CrmExit,
 };
-
-/// Above this product of nodes, nodes and resources, the drills would slow the status down.
-const MAX_DRILL_SIZE: usize = 1_000;
 
 /// Names the managed resources that are lost, with the cause for the first in the configuration.
 /// The later members of a group only follow it.
@@ -38,7 +37,7 @@ pub fn describe_losses(cib: &Cib, facts: &Facts, cluster: &ClusterStatus) -> Vec
     let is_calm = cluster.quorate && !facts.nodes.iter().any(|it| it.unclean || it.pending);
     if nodes < 2
         || !is_calm
-        || nodes.pow(2) * facts.rscs.len() > MAX_DRILL_SIZE
+        || !is_affordable(nodes, facts.rscs.len())
         || !missing_sections(cib).is_empty()
     {
         return Vec::new();
