@@ -3,10 +3,11 @@
 //!
 //! Each file holds a CIB and the decision time (`execution-date`). A decision depends on nothing
 //! else. A leading comment gives the transition number. Other programs can read the files as
-//! ordinary CIB files. // rules/cluster §9.1
+//! ordinary CIB files. A second comment holds a summary, so that a listing need not decompress and
+//! schedule each CIB. // rules/cluster §9.1
 
 use std::fmt;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -107,14 +108,41 @@ pub fn file(data: &Path, name: InputName) -> PathBuf {
 
 const COMPLETE_INPUT_MARKER: &str = "<!-- systole: nothing is left out; transition ";
 
-/// Serializes and compresses a scheduler input.
-pub fn pack(cib: &Element, transition: i64, now_s: i64) -> std::io::Result<Vec<u8>> {
+const SUMMARY_MARKER: &str = "<!-- summary, bytes: ";
+
+/// Serializes and compresses a scheduler input. `summary` is JSON.
+pub fn pack(
+    cib: &Element,
+    transition: i64,
+    now_s: i64,
+    summary: Option<&str>,
+) -> std::io::Result<Vec<u8>> {
     let mut cib = cib.clone();
     cib.set("execution-date", &now_s.to_string());
     let mut out = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::default());
     out.write_all(format!("{COMPLETE_INPUT_MARKER}{transition} -->\n").as_bytes())?;
+    if let Some(summary) = summary {
+        // A comment cannot contain two hyphens in a row, and JSON has them only in strings.
+        let summary = summary.replace("--", "-\\u002d");
+        write!(out, "{SUMMARY_MARKER}{}\n{summary} -->\n", summary.len())?;
+        // This ends the block, so that it can be decompressed without the CIB.
+        out.flush()?;
+    }
     out.write_all(write::pretty(&cib).as_bytes())?;
     out.finish()
+}
+
+/// Returns the summary in a saved input. Earlier releases saved none.
+#[must_use]
+pub fn summary_of(packed: &[u8]) -> Option<Vec<u8>> {
+    // Reading ahead would decompress the next block.
+    let decoder = bzip2::bufread::BzDecoder::new(packed).take(Limits::STORED.bytes as u64);
+    let mut text = BufReader::with_capacity(1, decoder);
+    let header = text.by_ref().take(256).lines().nth(1)?.ok()?;
+    let length = header.strip_prefix(SUMMARY_MARKER)?.parse().ok()?;
+    let mut summary = Vec::new();
+    text.take(length).read_to_end(&mut summary).ok()?;
+    Some(summary)
 }
 
 /// Decompresses a saved input. Oversized content is truncated to just above the size limit. It is
@@ -215,12 +243,29 @@ mod tests {
     #[test]
     fn pack_round_trips_with_time_and_transition_number() {
         let cib = Element::new("cib").with("have-quorum", "0");
-        let packed = pack(&cib, 42, 1_000).expect("in-memory compression succeeds");
+        let packed = pack(&cib, 42, 1_000, None).expect("in-memory compression succeeds");
         let text = unpack(&packed).expect("it was just packed");
         assert_eq!(transition_of(&text), Some(42));
         let back = crate::xml::parse(&text, &Limits::STORED).expect("it is XML");
         assert_eq!(back.get("execution-date"), Some("1000"));
         assert_eq!(back.get("have-quorum"), Some("0"));
         assert_eq!(transition_of(b"<cib/>"), None);
+        assert_eq!(summary_of(&packed), None);
+    }
+
+    #[test]
+    fn summary_is_read_without_the_cib_and_leaves_it_intact() {
+        let children = (0..500).map(|n| Element::new("node").with("id", n.to_string()));
+        let cib = Element::new("cib").with_children(children);
+        let json = serde_json::json!(["a --> b ---"]);
+        let packed = pack(&cib, 42, 1_000, Some(&json.to_string())).expect("it is compressed");
+        let name = InputName::parse("0").expect("a name");
+        let saved = parse_compressed(name, &packed).expect("it is XML");
+        assert_eq!(saved.cib, cib.with("execution-date", "1000"));
+        assert_eq!(saved.transition, Some(42));
+        let truncated = &packed[..packed.len() - 100];
+        assert!(parse_compressed(name, truncated).is_err());
+        let summary = summary_of(truncated).expect("the first block is whole");
+        assert_eq!(serde_json::from_slice(&summary).ok(), Some(json));
     }
 }

@@ -14,7 +14,10 @@ use std::sync::mpsc;
 use crate::cib::Cib;
 use crate::clock;
 use crate::graph::Graph;
+use crate::policy::emit::SummaryLine;
 use systole_admin::analysis::explain::{self, ExplainContext};
+use systole_admin::ops::plan::summary_text;
+use systole_admin::reports::transitions::TransitionSummary;
 use systole_admin::scheduler_inputs::{self, InputName, Series};
 
 /// Queue capacity. Newer inputs are dropped when the queue is full.
@@ -36,6 +39,8 @@ pub(super) struct SchedulerRun {
     pub(super) keep: i64,
     /// Fingerprint of the resulting graph.
     pub(super) outcome: u64,
+    /// The number of actions and their summary, unless the policy engine failed.
+    pub(super) actions: Option<(usize, Vec<SummaryLine>)>,
 }
 
 /// Handle to the thread that saves scheduler inputs.
@@ -51,6 +56,7 @@ impl InputArchiver {
         let mut archive = InputArchive {
             data: data.to_owned(),
             last: None,
+            summarized: None,
         };
         std::thread::Builder::new()
             .name("inputs".into())
@@ -131,6 +137,8 @@ struct InputArchive {
     data: PathBuf,
     /// CIB digest, graph fingerprint and file name of the previous input.
     last: Option<(String, u64, InputName)>,
+    /// The key and the CIB of the last input that has a summary.
+    summarized: Option<(String, Cib)>,
 }
 
 impl InputArchive {
@@ -160,12 +168,16 @@ impl InputArchive {
             series,
             number: number.unwrap_or(0),
         };
-        let packed = scheduler_inputs::pack(
-            scheduler_run.cib.root(),
-            scheduler_run.transition,
-            scheduler_run.now_s,
-        )?;
+        let (cib, transition) = (scheduler_run.cib.root(), scheduler_run.transition);
+        let summary = scheduler_run.actions.as_ref().map(|(count, lines)| {
+            let previous = (self.summarized.as_ref()).map(|(key, cib)| (key.as_str(), cib.root()));
+            let run = (Some(transition), scheduler_run.now_s);
+            TransitionSummary::new(cib, run, (*count, summary_text(lines)), previous)
+        });
+        let json = summary.as_ref().map(serde_json::to_string).transpose()?;
+        let packed = scheduler_inputs::pack(cib, transition, scheduler_run.now_s, json.as_deref())?;
         write_atomically(&scheduler_inputs::file(&self.data, name), &packed)?;
+        self.summarized = summary.map(|it| (it.key(), scheduler_run.cib.clone()));
         let next = name.number.checked_add(1).filter(|next| !full(*next));
         write_atomically(&counter, format!("{}\n", next.unwrap_or(0)).as_bytes())?;
         self.last = Some((digest, scheduler_run.outcome, name));
@@ -209,6 +221,7 @@ mod tests {
             is_explained: false,
             keep,
             outcome: 0,
+            actions: Some((0, Vec::new())),
         }
     }
 
@@ -228,11 +241,56 @@ mod tests {
     }
 
     #[test]
+    fn history_has_the_same_events_with_and_without_summaries() {
+        use systole_admin::{access::FileAccess, reports::events::collect};
+        // The resource `a` keeps one result, which only the first summary has. `b` gets new ones.
+        let input = |call: u32, has_summary: bool| {
+            let entry = |id: &str, call: u32| {
+                format!(
+                    r#"<lrm_resource id="{id}"><lrm_rsc_op operation="start" call-id="{call}"
+                    rc-code="1" op-status="0" last-rc-change="9" exec-time="5" exit-reason="x -- y"
+                    transition-key="1:1:1:u"/></lrm_resource>"#
+                )
+            };
+            let text = format!(
+                r#"<cib epoch="{call}"><status><node_state uname="n1"><lrm><lrm_resources>{}{}
+                </lrm_resources></lrm></node_state></status></cib>"#,
+                entry("a", 100),
+                entry("b", call)
+            );
+            SchedulerRun {
+                cib: Cib::parse(text, &crate::xml::Limits::CIB).expect("well-formed"),
+                actions: has_summary.then(|| (0, Vec::new())),
+                ..scheduler_run(call, -1)
+            }
+        };
+        let events = |has_summary: bool, last: usize| {
+            let data = tempfile::tempdir().expect("a temporary folder");
+            let mut archive = InputArchive {
+                data: data.path().to_owned(),
+                last: None,
+                summarized: None,
+            };
+            for call in 1..=4 {
+                archive.save(input(call, has_summary)).expect("it is saved");
+            }
+            let (mut access, cib) = (FileAccess::new(""), Cib::empty());
+            collect(&mut access, &cib, data.path(), last, &|_| true).expect("they are read")
+        };
+        for last in 1..=4 {
+            let expected = events(false, last);
+            assert_eq!(expected.len(), 2 * last + 1);
+            assert_eq!(events(true, last), expected);
+        }
+    }
+
+    #[test]
     fn full_series_wraps_and_overwrites_the_oldest() {
         let data = tempfile::tempdir().expect("a temporary folder");
         let archive = || InputArchive {
             data: data.path().to_owned(),
             last: None,
+            summarized: None,
         };
         let mut one = archive();
         for epoch in 1..=2 {
@@ -280,6 +338,7 @@ mod tests {
         let mut archive = InputArchive {
             data: data.path().to_owned(),
             last: None,
+            summarized: None,
         };
         assert_eq!(
             archive.save(scheduler_run(1, 0)).expect("saving succeeds"),
@@ -308,6 +367,7 @@ mod tests {
         let mut archive = InputArchive {
             data: data.path().to_owned(),
             last: None,
+            summarized: None,
         };
         for epoch in 1..=5 {
             archive
@@ -346,6 +406,7 @@ mod tests {
             let mut archive = InputArchive {
                 data: data.path().to_owned(),
                 last: None,
+                summarized: None,
             };
             let mut scheduler_run = scheduler_run(1, -1);
             scheduler_run.cib = cib.clone();

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::incidents::IncidentKind;
 use crate::{
     access::Access,
+    cib::Cib,
     failure::Failure,
     fencer::{Action, MANUAL_CONFIRMATION_DELEGATE, Record, State},
     ops::{cluster::cluster_status, config_history::fetch_entries},
@@ -124,15 +125,19 @@ impl ClusterEventKind {
 /// transition is stored only on the node that was DC at the time.
 pub fn load_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRecord>, Failure> {
     let mut operations = OperationEvents::new();
-    collect_operations(access.cib()?.root(), &mut operations);
-    let mut events = load_daemon_events(access)?;
+    let cib = access.cib()?;
+    collect_operations(cib.root(), &mut operations);
+    let mut events = load_daemon_events(access, &cib)?;
     events.extend(operations.into_values());
     events.sort();
     Ok(events)
 }
 
 /// Returns the events that only a running cluster records: configuration changes and fencing.
-pub fn load_daemon_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRecord>, Failure> {
+pub fn load_daemon_events(
+    access: &mut dyn Access,
+    cib: &Cib,
+) -> Result<Vec<ClusterEventRecord>, Failure> {
     let changes = fetch_entries(
         access,
         AdminRequest::Log {
@@ -142,7 +147,6 @@ pub fn load_daemon_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRec
     let status = cluster_status(access)?;
     let fencing = FencingHistoryView::fetch(Some(&status));
     let fenced = fencing.records().iter().filter_map(fencing_event);
-    let cib = access.cib()?;
     let overlaps = IncidentKind::MultipleActive
         .recorded(cib.status())
         .map(|it| ClusterEventRecord {
@@ -171,25 +175,71 @@ pub fn load_daemon_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRec
 /// the same operation twice, as the last operation and as the last failure.
 pub type OperationEvents = BTreeMap<(String, i64, i64), ClusterEventRecord>;
 
+/// Returns the history of each resource on each node, with the node's name.
+fn history_entries(root: &Element) -> impl Iterator<Item = (&str, &Element)> {
+    let status = root.child("status").into_iter();
+    let states = status.flat_map(|it| it.children_named("node_state"));
+    states.flat_map(|state| {
+        let node = state.get("uname").unwrap_or_default();
+        let resources = state.descend(&["lrm", "lrm_resources"]).into_iter();
+        resources
+            .flat_map(Element::children)
+            .map(move |it| (node, it))
+    })
+}
+
 /// Collects the operations of all nodes and resources from the status section.
 pub fn collect_operations(root: &Element, into: &mut OperationEvents) {
-    let states = root
-        .descend(&["status"])
-        .into_iter()
-        .flat_map(|status| status.children_named("node_state"));
-    for state in states {
-        let node = state.get("uname").unwrap_or_default();
-        let resources = state.descend(&["lrm", "lrm_resources"]);
-        for rsc in resources.into_iter().flat_map(Element::children) {
-            for op in rsc.children_named("lrm_rsc_op") {
-                let id = rsc.id().unwrap_or_default();
-                if let Some(event) = operation_event(node, id, op) {
-                    let key = (node.to_owned(), event.time_s, event.number);
-                    into.entry(key).or_insert(event);
-                }
+    for (node, rsc) in history_entries(root) {
+        for op in rsc.children_named("lrm_rsc_op") {
+            if let Some(event) = operation_event(node, rsc.id().unwrap_or_default(), op) {
+                let key = (node.to_owned(), event.time_s, event.number);
+                into.entry(key).or_insert(event);
             }
         }
     }
+}
+
+/// Returns a CIB with only the results that are not in `previous`, and only the attributes that
+/// [`operation_event`] reads. Together with `previous`, it yields all operations of `root`.
+pub(crate) fn new_results(previous: Option<&Element>, root: &Element) -> Element {
+    const READ: [&str; 9] = [
+        "last-rc-change",
+        "call-id",
+        "operation",
+        "interval",
+        "rc-code",
+        "op-status",
+        "exit-reason",
+        "exec-time",
+        "transition-key",
+    ];
+    let known = previous.into_iter().flat_map(history_entries);
+    let known = BTreeMap::from_iter(known.map(|(node, it)| ((node, it.id()), it)));
+    let mut by_node: BTreeMap<&str, Vec<Element>> = BTreeMap::new();
+    for (node, rsc) in history_entries(root) {
+        if known.get(&(node, rsc.id())) == Some(&rsc) {
+            continue;
+        }
+        let id = rsc.id().unwrap_or_default();
+        let results = (rsc.children_named("lrm_rsc_op"))
+            .filter(|op| operation_event(node, id, op).is_some())
+            .map(|op| {
+                let copy = |it: Element, name| it.with_some(name, op.get(name));
+                READ.into_iter().fold(Element::new(op.tag()), copy)
+            });
+        let entry = Element::new(rsc.tag())
+            .with("id", id)
+            .with_children(results);
+        let entries = by_node.entry(node).or_default();
+        entries.extend(entry.has_children().then_some(entry));
+    }
+    let states = by_node.into_iter().map(|(node, entries)| {
+        let history = Element::new("lrm_resources").with_children(entries);
+        let state = Element::new("node_state").with("uname", node);
+        state.with_child(Element::new("lrm").with_child(history))
+    });
+    Element::new("cib").with_child(Element::new("status").with_children(states))
 }
 
 /// Converts an operation history entry to an event. Skips pending operations and probes that found

@@ -4,7 +4,7 @@ use crate::{
     cib::Cib,
     clock,
     graph::{Action, ActionKind},
-    policy::{Outcome, schedule},
+    policy::{Outcome, emit::SummaryLine, schedule},
     terms::Verb,
 };
 
@@ -72,8 +72,13 @@ fn is_awaited(action: &Action, outcome: &Outcome, cib: &Cib) -> bool {
 
 /// Returns the transition summary lines with whitespace collapsed.
 pub fn summary(outcome: &Outcome) -> Vec<String> {
+    summary_text(&outcome.summary)
+}
+
+/// Like [`summary`], for the lines alone.
+pub fn summary_text(lines: &[SummaryLine]) -> Vec<String> {
     let words = |line: String| line.split_whitespace().collect::<Vec<_>>().join(" ");
-    let lines = outcome.summary.iter().map(|line| words(line.text()));
+    let lines = lines.iter().map(|line| words(line.text()));
     // `crm_simulate` gives this reason for every stop without a start, also for a requested one.
     let lines = lines.map(|line| line.replace(" due to node availability", ""));
     lines

@@ -160,20 +160,39 @@ pub fn read(
     data: &Path,
     transition: &ArchivedTransition,
 ) -> Result<SavedInput, Failure> {
+    parse(transition.name, &read_packed(access, data, transition)?)
+}
+
+/// Reads the compressed scheduler input of a transition.
+pub(crate) fn read_packed(
+    access: &mut dyn Access,
+    data: &Path,
+    transition: &ArchivedTransition,
+) -> Result<Vec<u8>, Failure> {
+    let local = || std::fs::read(scheduler_inputs::file(data, transition.name));
     if transition.own
-        && let Ok(saved) = scheduler_inputs::read(data, transition.name)
+        && let Ok(packed) = local()
     {
-        return Ok(saved);
+        return Ok(packed);
     }
     match &transition.node {
-        Some(node) => fetch(access, node, transition.name),
-        None => scheduler_inputs::read(data, transition.name)
-            .map_err(|error| unreadable_input_error(transition.name, &error)),
+        Some(node) => fetch_packed(access, node, transition.name),
+        None => local().map_err(|error| unreadable_input_error(transition.name, &error.into())),
     }
+}
+
+/// Parses a compressed scheduler input.
+pub(crate) fn parse(name: InputName, packed: &[u8]) -> Result<SavedInput, Failure> {
+    scheduler_inputs::parse_compressed(name, packed)
+        .map_err(|error| unreadable_input_error(name, &error))
 }
 
 /// Fetches a scheduler input from the given node.
 pub fn fetch(access: &mut dyn Access, node: &str, name: InputName) -> Result<SavedInput, Failure> {
+    parse(name, &fetch_packed(access, node, name)?)
+}
+
+fn fetch_packed(access: &mut dyn Access, node: &str, name: InputName) -> Result<Vec<u8>, Failure> {
     let mut packed = Vec::new();
     loop {
         let request = InputsRequest {
@@ -195,8 +214,7 @@ pub fn fetch(access: &mut dyn Access, node: &str, name: InputName) -> Result<Sav
                 if !bytes.is_empty() && (packed.len() as u64) < of {
                     continue;
                 }
-                return scheduler_inputs::parse_compressed(name, &packed)
-                    .map_err(|error| unreadable_input_error(name, &error));
+                return Ok(packed);
             }
             Some(NodeInputsResponse::Failed(why)) => why,
             _ => "unexpected response".to_owned(),

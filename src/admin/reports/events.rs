@@ -6,6 +6,7 @@
 //! Earlier runs come from the saved scheduler inputs, each of which contains a snapshot of the
 //! status.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -13,7 +14,7 @@ use serde::Serialize;
 
 use super::{
     explain::load_transition,
-    transitions::{TransitionReport, split_words},
+    transitions::{TransitionReport, TransitionSummary, names_in, split_words},
 };
 use crate::{
     access::Access,
@@ -65,8 +66,9 @@ pub fn list(
     since_s: Option<i64>,
     last: usize,
 ) -> Result<Vec<EventReport>, Failure> {
-    let (names, _) = resolve_filter(&access.cib()?, about)?;
-    let mut events = collect(access, data, last, &|_| true)?;
+    let cib = access.cib()?;
+    let (names, _) = resolve_filter(&cib, about)?;
+    let mut events = collect(access, &cib, data, last, &|_| true)?;
     events.retain(|event| {
         since_s.is_none_or(|since_s| event.time_s >= since_s)
             && (names.is_empty() || names.iter().any(|name| event.about.contains(name)))
@@ -78,7 +80,7 @@ pub fn list(
 
 /// Resolves arguments to node and resource names, and to the start time of a named transition.
 pub fn resolve_filter(cib: &Cib, args: &[String]) -> Result<(Vec<String>, Option<i64>), Failure> {
-    let known = names_in(cib.root());
+    let known = LazyCell::new(|| names_in(cib.root()));
     let (mut names, mut from_s) = (Vec::new(), None);
     for word in args {
         if known.contains(word.as_str()) {
@@ -102,32 +104,21 @@ pub fn resolve_filter(cib: &Cib, args: &[String]) -> Result<(Vec<String>, Option
     Ok((names, from_s))
 }
 
-/// Returns the names of all nodes and resources, including those that exist only in the history.
-fn names_in(root: &Element) -> BTreeSet<&str> {
-    let all = root.descendants();
-    all.filter_map(|element| match element.tag() {
-        "node" | "node_state" => element.get("uname"),
-        "primitive" | "group" | "clone" | "master" | "bundle" | "lrm_resource" => element.id(),
-        _ => None,
-    })
-    .collect()
-}
-
 /// Returns all events, unsorted. Only the newest transitions are included, and `last` limits their
 /// number. Each transition's summary is reduced to the lines that `include` accepts.
 pub fn collect(
     access: &mut dyn Access,
+    cib: &Cib,
     data: &Path,
     last: usize,
     include: &dyn Fn(&str) -> bool,
 ) -> Result<Vec<ClusterEventRecord>, Failure> {
-    let cib = access.cib()?;
     let mut operations = OperationEvents::new();
     collect_operations(cib.root(), &mut operations);
     let mut events = transitions(access, data, last, include, &mut operations);
     events.extend(operations.into_values());
     if access.live() {
-        events.extend(load_daemon_events(access)?);
+        events.extend(load_daemon_events(access, cib)?);
     }
     Ok(events)
 }
@@ -141,22 +132,31 @@ fn transitions(
     operations: &mut OperationEvents,
 ) -> Vec<ClusterEventRecord> {
     let all = transition_archive::list(access, data, last).unwrap_or_default();
-    let mut events = Vec::new();
+    let (mut events, mut collected) = (Vec::new(), BTreeSet::new());
     for name in &all.found {
         // The input may have been overwritten since it was listed.
-        let Ok(saved) = transition_archive::read(access, data, name) else {
+        let Ok(packed) = transition_archive::read_packed(access, data, name) else {
             continue;
         };
-        collect_operations(&saved.cib, operations);
-        let mut report = TransitionReport::new(name, &saved);
+        let Ok(summary) = TransitionSummary::read(name.name, &packed) else {
+            continue;
+        };
+        if (summary.previous.clone()).is_none_or(|key| collected.contains(&(&name.node, key))) {
+            collect_operations(&summary.results, operations);
+        } else if let Ok(saved) = transition_archive::parse(name.name, &packed) {
+            collect_operations(&saved.cib, operations);
+        } else {
+            continue;
+        }
+        collected.insert((&name.node, summary.key()));
+        let mut report = TransitionReport::new(name, &summary);
         report.summary.retain(|line| include(line));
         let what = match report.summary.as_slice() {
             [] => format!("{} actions", report.actions),
             lines => lines.join(", "),
         };
-        let named = names_in(&saved.cib);
         let about = report.summary.iter().flat_map(|line| split_words(line));
-        let about = about.filter(|word| named.contains(word));
+        let about = about.filter(|word| summary.names.contains(*word));
         events.push(ClusterEventRecord {
             time_s: report.time.seconds(),
             kind: ClusterEventKind::Transition,

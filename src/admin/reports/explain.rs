@@ -140,7 +140,7 @@ mod tests {
         std::fs::create_dir(scheduler_inputs::folder(data.path()))
             .expect("directory is accessible");
         let name = scheduler_inputs::InputName::parse("pe-warn-3").expect("a name");
-        let packed = scheduler_inputs::pack(Cib::empty().root(), 9, 1_000)
+        let packed = scheduler_inputs::pack(Cib::empty().root(), 9, 1_000, None)
             .expect("in-memory compression succeeds");
         std::fs::write(scheduler_inputs::file(data.path(), name), packed)
             .expect("a file is written");
@@ -159,7 +159,7 @@ mod tests {
         );
         assert!(missing("seven").message.contains("not a transition"));
         let older = scheduler_inputs::InputName::parse("2").expect("a name");
-        let packed = scheduler_inputs::pack(Cib::empty().root(), 8, 900)
+        let packed = scheduler_inputs::pack(Cib::empty().root(), 8, 900, None)
             .expect("in-memory compression succeeds");
         std::fs::write(scheduler_inputs::file(data.path(), older), packed)
             .expect("a file is written");

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     analysis::events::{ClusterEventKind, ClusterEventRecord},
+    cib::Cib,
     failure::Failure,
     reports::events::{EventReport, collect, resolve_filter},
     rpc::Paths,
@@ -27,13 +28,14 @@ pub(super) struct EventQuery {
 /// Returns the events that match the filter, sorted.
 fn matching_events(
     shell: &mut Shell,
+    cib: &Cib,
     query: &EventQuery,
     words: &[String],
     from_s: Option<i64>,
 ) -> Result<Vec<ClusterEventRecord>, Failure> {
     let filter = &shell.past;
     let data = &Paths::from_env().data;
-    let mut events = collect(&mut *shell.access, data, query.last, &|line| {
+    let mut events = collect(&mut *shell.access, cib, data, query.last, &|line| {
         filter.shows_action(line)
     })?;
     events.retain(|event| {
@@ -50,8 +52,9 @@ fn matching_events(
 /// Prints search tags for a period. The tags show whether there was a failure, fencing or a
 /// configuration change, and which resources had operations.
 pub(super) fn print_tags(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> {
-    let (words, from_s) = resolve_filter(&shell.cib()?, &query.words)?;
-    let events = matching_events(shell, query, &words, from_s)?;
+    let cib = shell.cib()?;
+    let (words, from_s) = resolve_filter(&cib, &query.words)?;
+    let events = matching_events(shell, &cib, query, &words, from_s)?;
     shell.print_line(&tags_of(&events).join(" "))
 }
 
@@ -77,8 +80,9 @@ fn tags_of(events: &[ClusterEventRecord]) -> Vec<&str> {
 
 /// Prints the timeline.
 pub(super) fn run(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> {
-    let (words, from_s) = resolve_filter(&shell.cib()?, &query.words)?;
-    let events = matching_events(shell, query, &words, from_s)?;
+    let cib = shell.cib()?;
+    let (words, from_s) = resolve_filter(&cib, &query.words)?;
+    let events = matching_events(shell, &cib, query, &words, from_s)?;
     let newest = events.len().saturating_sub(query.last);
     let (older, shown) = events.split_at(newest);
     if query.json {

@@ -1,5 +1,4 @@
-//! `crm history`: lists the transitions that the DCs started, oldest first. The actions of a
-//! transition are not stored; they are recomputed from its saved scheduler input.
+//! `crm history`: lists the transitions that the DCs started, oldest first.
 
 use std::path::Path;
 
@@ -103,9 +102,8 @@ fn load_summaries(shell: &mut Shell, last: usize) -> Result<Vec<TransitionReport
     }
     let mut lines = Vec::new();
     for entry in &all.found {
-        match transition_archive::read(&mut *shell.access, data, entry) {
-            Ok(saved) => {
-                let mut line = TransitionReport::new(entry, &saved);
+        match TransitionReport::read(&mut *shell.access, data, entry) {
+            Ok(mut line) => {
                 line.summary
                     .retain(|action| shell.past.shows_action(action));
                 if shell.past.shows_time(line.time.seconds()) {

@@ -273,7 +273,8 @@ fn explains_saved_transition() {
     let file = dir.path().join("pe-input-7.bz2");
     std::fs::write(
         &file,
-        scheduler_inputs::pack(&cib, 3, 1_600_000_000).expect("writing to memory cannot fail"),
+        scheduler_inputs::pack(&cib, 3, 1_600_000_000, None)
+            .expect("writing to memory cannot fail"),
     )
     .expect("a file");
     let shown = file.display().to_string();

@@ -143,7 +143,7 @@ mod tests {
             "a node that was never the coordinator has no inputs"
         );
         std::fs::create_dir(scheduler_inputs::folder(data.path())).expect("a folder");
-        let packed = scheduler_inputs::pack(Cib::empty().root(), 9, 1_000)
+        let packed = scheduler_inputs::pack(Cib::empty().root(), 9, 1_000, None)
             .expect("compressing in memory succeeds");
         for name in ["pe-input-1", "pe-input-2"] {
             let name = scheduler_inputs::InputName::parse(name).expect("a name");

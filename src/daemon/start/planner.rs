@@ -40,6 +40,7 @@ pub(super) fn planner(
                 is_explained: false,
                 keep: crate::clock::effective_options(cib).integer(Series::Error.option()),
                 outcome: 0,
+                actions: None,
             });
             resume_unwind(panic)
         })
@@ -86,6 +87,10 @@ fn run_policy_engine(
     incidents.check_multiple_active(&outcome.facts);
     let fingerprint =
         (!outcome.graph.is_empty()).then(|| scheduler_inputs::fingerprint(&outcome.graph));
+    let actions = (
+        outcome.graph.synapses.len(),
+        std::mem::take(&mut outcome.summary),
+    );
     let (blocked, invalid) = check_graph(&mut outcome.graph, cib);
     let series = if !invalid.is_empty() {
         Series::Error
@@ -103,6 +108,7 @@ fn run_policy_engine(
             is_explained: outcome.facts.rscs.len() * outcome.facts.nodes.len() < MAX_EXPLAINED_SIZE,
             keep: crate::clock::effective_options(cib).integer(series.option()),
             outcome: fingerprint,
+            actions: Some(actions),
         });
     }
     for violation in &blocked {

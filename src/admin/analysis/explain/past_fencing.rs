@@ -47,7 +47,10 @@ pub(super) fn describe(access: &mut dyn Access, node: &str) -> Option<Vec<String
     let Some(why) = find_cause(access, node, at_s) else {
         return Some(vec![format!("{fenced}.")]);
     };
-    let events = load_daemon_events(access).unwrap_or_default().into_iter();
+    let events = access
+        .cib()
+        .and_then(|cib| load_daemon_events(access, &cib));
+    let events = events.unwrap_or_default().into_iter();
     let changes = events.filter(|it| {
         it.kind == ClusterEventKind::Change && (at_s - CAUSE_WINDOW_S..=at_s).contains(&it.time_s)
     });
