@@ -53,8 +53,12 @@ pub(super) async fn check(
         }
     }
     faults.extend(check_sessions(agent_env, &others).await);
+    // Many resources share an agent, whose files need one look.
+    let mut software = BTreeMap::new();
     for it in others {
-        let found = check_software(agent_env, it).or_else(|| {
+        let key = (it.agent.to_string(), it.is_testable(), programs_of(it));
+        let found = (software.entry(key)).or_insert_with(|| check_software(agent_env, it));
+        let found = found.clone().or_else(|| {
             let secret = secrets::resolve(&agent_env.secrets, &it.id, &mut it.params.clone());
             let cause = secret.err().map(|e| e.to_string());
             Some((
@@ -100,6 +104,13 @@ fn is_missing(agent_env: &AgentEnvironment, resource: &Candidate, program: &str)
     (is_packaged || resource.is_testable()) && find_program(program, &path).is_none()
 }
 
+/// Returns the programs of which the resource's agent needs one.
+fn programs_of(resource: &Candidate) -> Vec<String> {
+    let agent = &resource.agent;
+    let origin = agent.provider.as_deref().unwrap_or(&agent.class);
+    required_program((origin, &agent.kind), |name| resource.param(name))
+}
+
 fn check_software(
     agent_env: &AgentEnvironment,
     resource: &Candidate,
@@ -118,8 +129,7 @@ fn check_software(
     obstacle
         .map(|it| (FaultKind::Prerequisite, it))
         .or_else(|| {
-            let origin = agent.provider.as_deref().unwrap_or(&agent.class);
-            let programs = required_program((origin, &agent.kind), |name| resource.param(name));
+            let programs = programs_of(resource);
             let cause = format!("{} is not installed", programs.first()?);
             programs
                 .iter()
