@@ -48,6 +48,7 @@ mod sample_inputs;
 mod schemas;
 mod terminal;
 mod tidy;
+mod tool_reads;
 mod two_node_live;
 mod upgrade;
 mod watch;
