@@ -49,6 +49,8 @@ pub(super) struct SharedState {
     pub(super) incarnations: deliver::NodeIncarnations,
     /// When this node last heard from each peer that it expects to hear from.
     pub(super) heard: std::sync::Mutex<std::collections::BTreeMap<NodeId, crate::clock::Mono>>,
+    /// Indexes of the CIB from which the last excerpt was cut.
+    pub(super) excerpts: std::sync::Mutex<crate::cib::ExcerptCache>,
     /// The watchdog of this node, if it has one.
     pub(super) watchdog: std::sync::Mutex<Option<guard::WatchdogStatus>>,
     /// The IP addresses that the gate keeps silent, and since when.

@@ -1,7 +1,7 @@
 //! Checks that the tools read the same from an excerpt as from the whole CIB.
 
 use systole_admin::ops::facts::{active_locations, facts_of, find_resource, running_on};
-use systole_core::cib::{Cib, Excerpt};
+use systole_core::cib::{Cib, Excerpt, ExcerptCache};
 use systole_core::policy::facts::Facts;
 use systole_core::xml::Element;
 
@@ -13,8 +13,14 @@ pub(crate) fn read_alike(root: &Element) -> Result<(), String> {
     let whole = facts_of(&Cib::new(root.clone()));
     let ids = (whole.rscs.iter()).flat_map(|it| [it.id.as_str(), it.xml_id.as_str()]);
     let step = (2 * whole.rscs.len() / SAMPLE) | 1;
+    let (mut cache, variants) = (ExcerptCache::default(), variants(root));
     for id in ids.step_by(step).map(Some).chain([None]) {
         let excerpt = Excerpt::Resources(Vec::from_iter(id.map(str::to_owned)));
+        for cib in variants.iter().flat_map(|it| [root, it]) {
+            if excerpt.cut_cached(cib, &mut cache) != excerpt.cut(cib) {
+                return Err(format!("the excerpt for {id:?} differs with the cache"));
+            }
+        }
         let part = facts_of(&Cib::new(excerpt.cut(root)));
         let (expected, found) = (describe(&whole, id), describe(&part, id));
         if expected != found {
@@ -24,6 +30,20 @@ pub(crate) fn read_alike(root: &Element) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Returns the CIB with all nodes lost, and without its first resource. Both share the history with it.
+fn variants(root: &Element) -> [Element; 2] {
+    let [mut lost, mut smaller] = [root.clone(), root.clone()];
+    for state in lost.child_or_new("status").children_mut() {
+        state.set("in_ccm", "false");
+    }
+    let mut is_first = true;
+    let resources = smaller
+        .child_or_new("configuration")
+        .child_or_new("resources");
+    resources.retain_children(|_| !std::mem::take(&mut is_first));
+    [lost, smaller]
 }
 
 fn describe(facts: &Facts, id: Option<&str>) -> String {

@@ -18,26 +18,142 @@ pub enum Excerpt {
     Resources(Vec<String>),
 }
 
-type IdSet<'a> = indexmap::IndexSet<&'a str, foldhash::fast::FixedState>;
+/// Indexes that the excerpts of successive CIBs share. Each is valid for as long as its element is
+/// the same object, so it cannot be stale.
+#[derive(Debug, Default)]
+pub struct ExcerptCache {
+    resources: Option<ResourceIndex>,
+    lists: Vec<ListIndex>,
+}
+
+/// Index of the section `resources`. A top-level resource is known by its position.
+#[derive(Debug)]
+struct ResourceIndex {
+    section: Element,
+    /// The top-level resource that has each resource id.
+    top_of: indexmap::IndexMap<String, usize, foldhash::fast::FixedState>,
+    /// Whether each top-level resource is in every excerpt.
+    shared: Vec<bool>,
+}
+
+/// Index of a node's history, or of the ownership record.
+#[derive(Debug)]
+struct ListIndex {
+    list: Element,
+    is_online: bool,
+    /// The top-level resource of each entry, if it is configured.
+    tops: Vec<Option<usize>>,
+    /// The top-level resources whose history may get the node fenced or put in standby. That changes
+    /// how the history of the others is read. // rules/input §23.2
+    eventful: Vec<usize>,
+}
 
 /// The sections of the configuration that every excerpt has.
 const COMMON_SECTIONS: [&str; 4] = ["crm_config", "nodes", "rsc_defaults", "op_defaults"];
 
 impl Excerpt {
     /// Returns the excerpt of the part of `cib` that the user may read.
-    pub fn read(&self, cib: &Cib, origin: &Origin) -> Result<Element, Error> {
+    pub fn read(
+        &self,
+        cib: &Cib,
+        origin: &Origin,
+        cache: &mut ExcerptCache,
+    ) -> Result<Element, Error> {
         match Acl::for_origin(cib, origin) {
             Some(acl) => Ok(self.cut(&acl.redact(cib.root())?)),
-            None => Ok(self.cut(cib.root())),
+            None => Ok(self.cut_cached(cib.root(), cache)),
         }
     }
 
     /// Returns the excerpt of a `<cib>` element.
     pub fn cut(&self, root: &Element) -> Element {
+        self.cut_cached(root, &mut ExcerptCache::default())
+    }
+
+    /// Like `cut`, and reads only the parts that have changed since the last use of the cache.
+    pub fn cut_cached(&self, root: &Element, cache: &mut ExcerptCache) -> Element {
         match self {
             Self::Attributes(name) => cut_attributes(root, name.as_deref()),
-            Self::Resources(ids) => cut_resources(root, ids).unwrap_or_else(|| root.clone()),
+            Self::Resources(ids) => cut_resources(root, ids, cache).unwrap_or_else(|| root.clone()),
         }
+    }
+}
+
+impl ResourceIndex {
+    fn new(section: &Element) -> Self {
+        let has_shared_template = section.children_named("template").any(is_shared);
+        let (mut top_of, mut shared) = (indexmap::IndexMap::default(), Vec::new());
+        for (at, top) in section.children().enumerate() {
+            shared.push(top.is("template") || is_shared(top));
+            for_each_member(top, &mut |it| {
+                shared[at] |= has_shared_template && it.has("template");
+                // Of two resources with one id, the policy engine takes the first valid one.
+                if let Some(other) = it.id().and_then(|id| top_of.insert(id.to_owned(), at)) {
+                    (shared[other], shared[at]) = (true, true);
+                }
+            });
+        }
+        Self {
+            section: section.clone(),
+            top_of,
+            shared,
+        }
+    }
+
+    fn top(&self, id: &str) -> Option<usize> {
+        let base = id.split_once(':').map_or(id, |(base, _)| base);
+        self.top_of.get(base).copied()
+    }
+}
+
+impl ListIndex {
+    fn new(list: &Element, is_online: bool, resources: &ResourceIndex) -> Self {
+        let key = if list.is("ownership") {
+            "resource"
+        } else {
+            "id"
+        };
+        let tops = Vec::from_iter(list.children().map(|it| resources.top(it.get(key)?)));
+        let eventful = (list.children().zip(&tops))
+            .filter(|(entry, _)| !entry.children().all(|op| is_uneventful(op, is_online)));
+        Self {
+            list: list.clone(),
+            is_online,
+            eventful: eventful.filter_map(|(_, top)| *top).collect(),
+            tops,
+        }
+    }
+}
+
+impl ExcerptCache {
+    /// Returns the indexes for this CIB.
+    fn update(&mut self, root: &Element) -> Option<(&ResourceIndex, &[ListIndex])> {
+        let section = root.descend(&["configuration", "resources"])?;
+        if self
+            .resources
+            .take_if(|it| !it.section.ptr_eq(section))
+            .is_some()
+        {
+            self.lists.clear();
+        }
+        let resources = self
+            .resources
+            .get_or_insert_with(|| ResourceIndex::new(section));
+        let mut known = std::mem::take(&mut self.lists);
+        for part in root.child("status").into_iter().flat_map(Element::children) {
+            let node = NodeState::read(part);
+            let is_online = node.is_active() && !node.remote;
+            let history = part.descend(&["lrm", "lrm_resources"]);
+            let Some(list) = history.or(part.is("ownership").then_some(part)) else {
+                continue;
+            };
+            let is_valid = |it: &ListIndex| it.list.ptr_eq(list) && it.is_online == is_online;
+            self.lists.push(match known.iter().position(is_valid) {
+                Some(at) => known.swap_remove(at),
+                None => ListIndex::new(list, is_online, resources),
+            });
+        }
+        Some((resources, &self.lists))
     }
 }
 
@@ -77,27 +193,17 @@ fn cut_attributes(root: &Element, name: Option<&str>) -> Element {
 
 /// Returns `None` if only the whole CIB will do: an id is not that of a configured resource, or the
 /// excerpt would refer to something outside it.
-fn cut_resources(root: &Element, ids: &[String]) -> Option<Element> {
-    let resources = root.descend(&["configuration", "resources"])?;
-    let mut needed = resources_that_affect_nodes(root);
-    needed.extend(ids.iter().map(|it| base_id(it)));
-    let has_shared_template = resources.children_named("template").any(is_shared);
-    let (mut kept, mut omitted) = (IdSet::default(), IdSet::default());
-    let resources = map_children(resources, |top| {
-        let is_kept = top.is("template")
-            || is_shared(top)
-            || any_member(top, &mut |it| {
-                it.id().is_some_and(|id| needed.contains(id))
-                    || has_shared_template && it.has("template")
-            });
-        let members = if is_kept { &mut kept } else { &mut omitted };
-        any_member(top, &mut |it| {
-            members.extend(it.id());
-            false
-        });
-        is_kept.then(|| top.clone())
-    });
-    let is_configured = |id: &String| kept.contains(base_id(id));
+fn cut_resources(root: &Element, ids: &[String], cache: &mut ExcerptCache) -> Option<Element> {
+    let (index, lists) = cache.update(root)?;
+    let mut kept = index.shared.clone();
+    for id in ids {
+        kept[index.top(id)?] = true;
+    }
+    for top in lists.iter().flat_map(|it| &it.eventful) {
+        kept[*top] = true;
+    }
+    let is_kept = |top: Option<usize>| top.is_none_or(|it| kept[it]);
+    let resources = select_children(&index.section, kept.iter().copied());
     let configuration = map_children(root.child("configuration")?, |it| match it.tag() {
         "resources" => Some(resources.clone()),
         tag => COMMON_SECTIONS.contains(&tag).then(|| it.clone()),
@@ -105,20 +211,22 @@ fn cut_resources(root: &Element, ids: &[String]) -> Option<Element> {
     let refers_outside = |it: &Element| {
         it.has("id-ref")
             || matches!(it.get("name"), Some("container" | "remote-node"))
-                && it.get("value").is_some_and(|id| omitted.contains(id))
+                && it.get("value").is_some_and(|id| !is_kept(index.top(id)))
     };
-    if !ids.iter().all(is_configured) || configuration.descendants().any(refers_outside) {
+    if configuration.descendants().any(refers_outside) {
         return None;
     }
-    let is_kept = |id: Option<&str>| !id.is_some_and(|id| omitted.contains(base_id(id)));
-    let cut_history =
-        |lrm| map_children(lrm, |all| Some(filter_children(all, |it| is_kept(it.id()))));
+    let cut_list = |list: &Element| match lists.iter().find(|it| it.list.ptr_eq(list)) {
+        Some(found) => select_children(list, found.tops.iter().copied().map(is_kept)),
+        None => list.clone(),
+    };
+    let cut_history = |lrm| map_children(lrm, |all| Some(cut_list(all)));
     let cut_status = |it| match Element::tag(it) {
         "node_state" => Some(map_children(it, |part| match part.tag() {
             "lrm" => Some(cut_history(part)),
             _ => Some(part.clone()),
         })),
-        "ownership" => Some(filter_children(it, |owner| is_kept(owner.get("resource")))),
+        "ownership" => Some(cut_list(it)),
         "tickets" | "containment" => Some(it.clone()),
         _ => None,
     };
@@ -127,16 +235,19 @@ fn cut_resources(root: &Element, ids: &[String]) -> Option<Element> {
     Some(excerpt.with_children(status))
 }
 
-/// Returns an id without its instance number.
-fn base_id(id: &str) -> &str {
-    id.split_once(':').map_or(id, |(base, _)| base)
+/// Copies an element with the children whose flag is set.
+fn select_children(element: &Element, mut flags: impl Iterator<Item = bool>) -> Element {
+    map_children(element, |it| flags.next()?.then(|| it.clone()))
 }
 
-/// Whether `test` holds for a resource, or for one inside it.
-fn any_member<'a>(resource: &'a Element, test: &mut impl FnMut(&'a Element) -> bool) -> bool {
-    let is_resource =
-        |it: &&Element| matches!(it.tag(), "primitive" | "group" | "clone" | "master");
-    test(resource) || (resource.children().filter(is_resource)).any(|it| any_member(it, test))
+/// Visits a resource and those inside it.
+fn for_each_member(resource: &Element, visit: &mut impl FnMut(&Element)) {
+    visit(resource);
+    for child in resource.children() {
+        if matches!(child.tag(), "primitive" | "group" | "clone" | "master") {
+            for_each_member(child, visit);
+        }
+    }
 }
 
 /// Whether a definition bears on all resources: it defines a node, or has to do with fencing.
@@ -153,24 +264,6 @@ fn is_shared(definition: &Element) -> bool {
             has("class", "stonith") || has("type", "remote") || definition.children().any(is_shared)
         }
     }
-}
-
-/// Returns the resources whose history may get a node fenced or put in standby. That changes how the
-/// history of the other resources is read. // rules/input §23.2
-fn resources_that_affect_nodes(root: &Element) -> IdSet<'_> {
-    let mut found = IdSet::default();
-    let status = root.child("status").into_iter();
-    for state in status.flat_map(|it| it.children_named("node_state")) {
-        let node = NodeState::read(state);
-        let is_online = node.is_active() && !node.remote;
-        let history = state.descend(&["lrm", "lrm_resources"]).into_iter();
-        for entry in history.flat_map(Element::children) {
-            if !entry.children().all(|op| is_uneventful(op, is_online)) {
-                found.extend(entry.id().map(base_id));
-            }
-        }
-    }
-    found
 }
 
 /// Whether a result is no failure and, unless the node is online, leaves the resource stopped.

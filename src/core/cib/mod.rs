@@ -29,7 +29,7 @@ pub use apply::{Applied, Preview, apply, apply_to_file, apply_with_strictness, q
 pub use command::{Command, Flags, Op, Origin, Target};
 pub use error::{Error, Violation};
 #[doc(hidden)]
-pub use excerpt::Excerpt;
+pub use excerpt::{Excerpt, ExcerptCache};
 pub use patch::{Change, Patch};
 pub use version::Version;
 

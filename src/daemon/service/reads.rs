@@ -51,7 +51,8 @@ impl Service {
         };
         let mut origin = Origin::default();
         caller.set_origin(&mut origin, &cib);
-        match excerpt.read(&cib, &origin) {
+        let mut cache = self.shared.excerpts.lock().expect("lock is not poisoned");
+        match excerpt.read(&cib, &origin, &mut cache) {
             Ok(root) => Ok(AdminResponse::Xml(compact(&root))),
             Err(e) => Err((e.exit(), e.to_string())),
         }
