@@ -141,6 +141,16 @@ def run(router, cluster, daemon, router_daemon):
             client.is_running = False
             assert len({it[1] for it in client.answers[first:]}) == 1, client.answers[first:][::50]
 
+    if daemon == "bird":
+        # An IPv6 session does not make a node eligible for an IPv4 address.
+        old = cluster.holder(ADDRESSES["vip"])
+        old.run("birdc disable bgp1")
+        need("the move", lambda: ask(ADDRESSES["vip"]) not in (None, old.name), 30)
+        need("the report", lambda: "BGP session for IPv4" in " ".join(old.output("crm doctor").split()), 30)
+        old.run("birdc enable bgp1")
+        await_sessions()
+        need("the cleanup", lambda: "fail-count-vip#" not in old.output("cibadmin -Q"), 15)
+
     # The addresses return by themselves after the router's outage.
     router.run(f"systemctl stop {router_daemon}")
     need("the stop", lambda: not any(cluster.holder(it) for it in ADDRESSES.values()))

@@ -75,15 +75,16 @@ pub(super) async fn check(
 
 /// Returns a fault for each routed address whose routing daemon has no BGP session.
 async fn check_sessions(agent_env: &AgentEnvironment, resources: &[&Candidate]) -> Vec<Fault> {
-    let mut routed: BTreeMap<RoutingDaemon, Vec<&str>> = BTreeMap::new();
+    let mut routed: BTreeMap<(RoutingDaemon, bool), Vec<&str>> = BTreeMap::new();
     for it in resources.iter().filter(|it| it.is_address()) {
         if let Some(daemon) = it.param("bgp").and_then(|it| it.parse().ok()) {
-            routed.entry(daemon).or_default().push(&it.id);
+            let is_ipv6 = it.param("ip").is_some_and(|ip| ip.contains(':'));
+            routed.entry((daemon, is_ipv6)).or_default().push(&it.id);
         }
     }
     let (env, mut faults) = ([("PATH".into(), agent_env.path())].into(), Vec::new());
-    for (daemon, ids) in routed {
-        if let Err(RoutingFault::NoSession(cause)) = daemon.sessions(&env).await {
+    for ((daemon, is_ipv6), ids) in routed {
+        if let Err(RoutingFault::NoSession(cause)) = daemon.sessions(&env, is_ipv6).await {
             faults.extend(
                 ids.iter()
                     .map(|id| Fault::new(FaultKind::Prerequisite, id, &cause)),

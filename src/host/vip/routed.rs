@@ -116,7 +116,8 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
                 }
             }
             WATCH_ACTION => {
-                let has_session = async |_: &_, _: &_| daemon.sessions(env).await.is_ok();
+                let has_session =
+                    async |_: &_, _: &_| daemon.sessions(env, ip.is_ipv6()).await.is_ok();
                 recovery(env).watch(has_session).await.map(|()| OcfExit::OK)
             }
             _ => plain(action).await,
@@ -161,7 +162,7 @@ async fn await_announcement(
 ) -> Result<OcfExit, RoutingFault> {
     let began = Mono::now();
     // A session may end during the wait, which is no mistake in the filters.
-    while !(daemon.announces(env, ip, &daemon.sessions(env).await?)).await? {
+    while !(daemon.announces(env, ip, &daemon.sessions(env, ip.is_ipv6()).await?)).await? {
         let waited_ms = Mono::now().since(began);
         if waited_ms > ANNOUNCEMENT_WAIT_MS {
             return Err(RoutingFault::Filtered(daemon.name(), ip));

@@ -76,18 +76,19 @@ impl RoutingDaemon {
         }
     }
 
-    /// Returns the names of the established sessions.
+    /// Returns the names of the established sessions that carry this address family.
     ///
     /// # Errors
     /// Says why there is none.
-    pub async fn sessions(self, env: &Env) -> Result<Vec<String>, RoutingFault> {
+    pub async fn sessions(self, env: &Env, is_ipv6: bool) -> Result<Vec<String>, RoutingFault> {
+        let version = if is_ipv6 { 6 } else { 4 };
         let sessions = match self {
-            Self::Bird => bird_sessions(&self.ask(env, "show protocols").await?),
-            Self::Frr => frr_sessions(&self.ask(env, "show bgp summary json").await?),
+            Self::Bird => bird_sessions(&self.ask(env, "show protocols all").await?, version),
+            Self::Frr => frr_sessions(&self.ask(env, "show bgp neighbors json").await?, version),
         };
         match sessions.is_empty() {
             true => Err(RoutingFault::NoSession(format!(
-                "{} has no established BGP session",
+                "{} has no established BGP session for IPv{version}",
                 self.name()
             ))),
             false => Ok(sessions),
@@ -124,20 +125,36 @@ impl RoutingDaemon {
     }
 }
 
-fn bird_sessions(table: &str) -> Vec<String> {
-    let rows = table
-        .lines()
-        .map(|it| Vec::from_iter(it.split_whitespace()));
-    let established = rows.filter(|it| it.get(1) == Some(&"BGP") && it.contains(&"Established"));
-    established.map(|it| it[0].to_owned()).collect()
+/// Each protocol is a row, followed by indented details. A channel's state follows its name.
+fn bird_sessions(listing: &str, version: u8) -> Vec<String> {
+    let (channel, mut sessions) = (format!("ipv{version}"), Vec::new());
+    let (mut session, mut is_in_channel) = (None, false);
+    for line in listing.lines() {
+        let words = Vec::from_iter(line.split_whitespace());
+        match words[..] {
+            [name, kind, ..] if !line.starts_with([' ', '\t']) => {
+                session = (kind == "BGP" && words.contains(&"Established")).then_some(name);
+            }
+            ["State:", "UP"] if is_in_channel => sessions.extend(session.map(str::to_owned)),
+            _ => {}
+        }
+        is_in_channel = words == ["Channel", &channel];
+    }
+    sessions
 }
 
-fn frr_sessions(summary: &str) -> Vec<String> {
-    let summary: Value = serde_json::from_str(summary).unwrap_or_default();
-    let families = summary.as_object().into_iter().flat_map(|it| it.values());
-    let peers = families.filter_map(|it| it["peers"].as_object()).flatten();
-    let established = peers.filter(|it| it.1["state"] == "Established");
-    established.map(|it| it.0.clone()).collect()
+fn frr_sessions(neighbours: &str, version: u8) -> Vec<String> {
+    let neighbours: Value = serde_json::from_str(neighbours).unwrap_or_default();
+    let family = format!("ipv{version}Unicast");
+    let carries = |peer: &Value| {
+        let families = &peer["neighborCapabilities"]["multiprotocolExtensions"];
+        peer["bgpState"] == "Established" && families[&family]["advertisedAndReceived"] == true
+    };
+    let peers = neighbours.as_object().into_iter().flatten();
+    peers
+        .filter(|it| carries(it.1))
+        .map(|it| it.0.clone())
+        .collect()
 }
 
 #[cfg(test)]
@@ -148,20 +165,25 @@ mod tests {
     async fn a_client_that_cannot_run_says_nothing_about_sessions() {
         let dir = tempfile::tempdir().unwrap();
         let env = [("PATH".to_owned(), dir.path().display().to_string())].into();
-        let sessions = async || RoutingDaemon::Bird.sessions(&env).await;
+        let sessions = async || RoutingDaemon::Bird.sessions(&env, false).await;
         std::assert_matches!(sessions().await, Err(RoutingFault::NoSession(_)));
         std::fs::write(dir.path().join("birdc"), "").unwrap();
         std::assert_matches!(sessions().await, Err(RoutingFault::NotAsked("birdc", _)));
     }
 
     #[test]
-    fn only_established_sessions_count() {
-        let table = "Name Proto Table State Since Info\nkernel1 Kernel master4 up 07:00:00.000\n\
-            a BGP --- start 07:00:00.000 Active Socket: Connection refused\n\
-            b BGP --- up 2027-01-08 07:00:00 Established\n";
-        assert_eq!(bird_sessions(table), ["b"]);
-        let summary = r#"{"ipv6Unicast": {"peers": {"a": {"state": "Idle (Admin)"}, "b": {"state": "Established"}}}}"#;
-        assert_eq!(frr_sessions(summary), ["b"]);
-        assert!(frr_sessions("% BGP instance not found").is_empty());
+    fn only_established_sessions_of_the_family_count() {
+        let listing = "Name Proto Table State Since Info\n\
+            kernel1 Kernel master4 up 07:00:00.000\n  Channel ipv4\n    State: UP\n\n\
+            a BGP --- start 07:00:00.000 Active Socket: Connection refused\n  Channel ipv4\n    State: DOWN\n\n\
+            b BGP --- up 2027-01-08 07:00:00 Established\n  BGP state: Established\n\
+            \x20 Channel ipv4\n    State: DOWN\n  Channel ipv6\n    State: UP\n";
+        assert!(bird_sessions(listing, 4).is_empty());
+        assert_eq!(bird_sessions(listing, 6), ["b"]);
+        let neighbours = r#"{"a": {"bgpState": "Idle"}, "b": {"bgpState": "Established", "neighborCapabilities":
+            {"multiprotocolExtensions": {"ipv4Unicast": {"advertised": true}, "ipv6Unicast": {"advertisedAndReceived": true}}}}}"#;
+        assert!(frr_sessions(neighbours, 4).is_empty());
+        assert_eq!(frr_sessions(neighbours, 6), ["b"]);
+        assert!(frr_sessions("% BGP instance not found", 4).is_empty());
     }
 }
