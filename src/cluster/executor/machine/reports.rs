@@ -109,7 +109,8 @@ pub(super) fn build_execution(
         ignore_failure: command.meta("on_fail") == Some("ignore"),
         recurrence: Default::default(),
     };
-    if execution.failed() {
+    // A degraded resource counts as running, but is shown with its reason.
+    if execution.failed() || execution.rc != execution.rc.effective() {
         execution.exit_reason = outcome.reason.clone().unwrap_or_default();
     }
     execution

@@ -377,6 +377,13 @@ fn only_failures_record_an_exit_reason() {
         harness.step_at(3, Event::Ended(RunId(2), chatty)),
         "result b_stop_0 #2 0:0 @1000"
     );
+    harness.execute(4, "c_monitor_1000", "");
+    let degraded = Outcome {
+        reason: Some("token expired".into()),
+        ..Outcome::done(190)
+    };
+    let shown = harness.step_at(5, Event::Ended(RunId(3), degraded));
+    assert!(shown.ends_with("'token expired'"), "{shown}");
 }
 
 // rules/cluster §13.2
