@@ -1,4 +1,4 @@
-"""routed.py DEBS [NODES:ROUTER...]: addresses that BIRD or FRR announce from three subnets, configured as in the manual. Needs root."""
+"""routed.py DEBS [NODES:ROUTER[:ipmi]...]: addresses that BIRD or FRR announce from three subnets, configured as in the manual. Needs root."""
 
 import re
 import socket
@@ -22,6 +22,7 @@ ROUTERS = {
     + " address-family ipv6 unicast\n"
     + "".join(f"  neighbor {it} activate\n" for it in PEERS[3:]),
 }
+DEVICE = "primitive fence{0} stonith:fence_ipmilan params ip=203.0.113.1{0} username=admin password=secret auth=md5 pcmk_host_list=host{0}\n"
 ANNOUNCED = "ip -o address show lo; ip route show proto 179; ip -6 route show proto 179"
 ANSWER = """import socket
 s = socket.create_server(("", 7), family=socket.AF_INET6, dualstack_ipv6=True)
@@ -59,6 +60,7 @@ def start_router(daemon):
     router = Host("router4")
     router.run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1; ip address flush dev eth0 scope global")
     router.run("ip address add 192.0.2.14/28 dev eth0; ip address add 2001:db8::2/64 dev eth0 nodad")
+    router.run("ip route replace 203.0.113.0/24 via 192.0.2.1")
     for n in 1, 2, 3:
         sh(f"ip link delete port{n}", check=False)
         router.namespaces.connect(f"eth{n}", f"02:00:00:00:01:0{n}", f"lan{n}", f"port{n}")
@@ -93,7 +95,12 @@ def kill_for_good(host):
         systemctl daemon-reload; pkill -KILL -f '^[^ ]*systole (daemon|guard)'""")
 
 
-def run(router, cluster, daemon, router_daemon):
+def boot_after_fencing(host):
+    need("the fencing", lambda: not host.is_on and sh("pgrep -x fence_ipmilan", check=False)[0])
+    host.power_on()
+
+
+def run(router, cluster, daemon, router_daemon, device=None):
     for n, host in enumerate(cluster.hosts, 1):
         config = CONFIGS[daemon].replace("192.0.2.2", host.address).replace("192.0.2.1 ", f"192.0.2.{16 * n + 1} ")
         start_routing(host, daemon, config.replace("2001:db8:1::1", f"2001:db8:{n}::1"))
@@ -108,7 +115,7 @@ def run(router, cluster, daemon, router_daemon):
         return all(sum(address in it for it in listings) == 1 and ask(address) for address in ADDRESSES.values())
 
     await_sessions()
-    cluster.load("property stonith-enabled=false")
+    cluster.load("".join(map(DEVICE.format, (1, 2, 3))) if device else "property stonith-enabled=false")
     cluster.any.run(f"crm -w configure primitive vip ocf:systole:IPaddr2 params ip={ADDRESSES['vip']} bgp={daemon} op monitor interval=2s")
     cluster.any.run(f"crm -w configure primitive vip6 ocf:systole:IPaddr2 params ip={ADDRESSES['vip6']} bgp={daemon} lease=true op monitor interval=2s")
     signal = "pkill -{} -f '^[^ ]*systole '"
@@ -120,6 +127,8 @@ def run(router, cluster, daemon, router_daemon):
         "killed daemon and guard": (kill_for_good, lambda it: it.run("rm /run/systemd/system/systole.service.d/no.conf; systemctl daemon-reload; systemctl start systole")),
         "stopped routing daemon": (lambda it: it.run(f"systemctl stop --no-block {daemon}"), lambda it: it.run(f"systemctl start {daemon}")),
     }
+    if device:
+        faults = {it: (faults[it][0], boot_after_fencing) for it in ("power cut", "cut cable", "frozen daemon")}
     for fault, (inject, repair) in faults.items():
         for address in ADDRESSES.values():
             need("one announcement", is_announced_once, 30)
@@ -163,9 +172,9 @@ def run(router, cluster, daemon, router_daemon):
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())
     sh("""set -e; ip address flush dev br0 scope global; ip address add 192.0.2.1/28 dev br0; ip address add 2001:db8::1/64 dev br0 nodad
-        ip route add 198.51.100.0/24 via 192.0.2.14; ip route add 2001:db8:100::/64 via 2001:db8::2
+        ip route add 198.51.100.0/24 via 192.0.2.14; ip route add 192.0.2.0/24 via 192.0.2.14; ip route add 2001:db8:100::/64 via 2001:db8::2
         for n in 1 2 3; do ip link add lan$n up type bridge; done""")
-    for pair in sys.argv[2:] or ["bird:frr", "frr:bird", "bird:bird", "frr:frr"]:
+    for pair in sys.argv[2:] or ["bird:frr", "frr:bird", "bird:bird", "frr:frr", "bird:bird:ipmi"]:
         router, cluster = start_router(pair.split(":")[1]), Cluster("true", kind=Node)
         try:
             run(router, cluster, *pair.split(":"))
