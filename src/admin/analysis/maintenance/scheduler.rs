@@ -36,12 +36,42 @@ impl<T: PartialEq> Stopwatch<T> {
     }
 }
 
+/// Measures for how long a phase has been stuck. A retry only pauses it, if the same cause returns.
+#[derive(Debug, Default)]
+struct StuckTimer {
+    phase: Option<(String, Phase)>,
+    cause: String,
+    total_ms: u64,
+    /// The previous step, if the phase was stuck then.
+    stuck_at: Option<Mono>,
+}
+
+impl StuckTimer {
+    fn observe(&mut self, phase: &(String, Phase), cause: Option<&str>, now: Mono) -> u64 {
+        let previous = self.stuck_at.take();
+        let Some(cause) = cause else { return 0 };
+        let is_same =
+            self.phase.as_ref() == Some(phase) && (previous.is_some() || self.cause == cause);
+        let total_ms = match is_same {
+            true => self.total_ms + previous.map_or(0, |at| now.since(at)),
+            false => 0,
+        };
+        *self = Self {
+            phase: Some(phase.clone()),
+            cause: cause.to_owned(),
+            total_ms,
+            stuck_at: Some(now),
+        };
+        total_ms
+    }
+}
+
 /// The leader's timers.
 #[derive(Debug, Default)]
 pub struct TurnScheduler {
     newest_request: Stopwatch<String>,
     phase: Stopwatch<(String, Phase)>,
-    stuck: Stopwatch<(String, Phase)>,
+    stuck: StuckTimer,
 }
 
 fn shorten(text: &str) -> String {
@@ -113,13 +143,11 @@ impl TurnScheduler {
                 Some(Delay::Busy(String::new()))
             }
         };
-        let stuck_ms = match delay {
-            Some(Delay::Stuck(_)) => self.stuck.elapsed_ms(key.clone(), now),
-            _ => {
-                self.stuck = Stopwatch::default();
-                0
-            }
+        let cause = match &delay {
+            Some(Delay::Stuck(why)) => Some(why.as_str()),
+            _ => None,
         };
+        let stuck_ms = self.stuck.observe(&key, cause, now);
         let is_overdue = self.phase.elapsed_ms(key, now) >= turn.request.timeout_ms;
         let has_bans = matches!(&turn.phase, Phase::Draining(bans) if !bans.is_empty());
         if has_bans && (delay.is_none() || stuck_ms >= STUCK_WITH_BANS_MS || !lost.is_empty()) {
@@ -168,5 +196,27 @@ fn aftermath(failed_in: &Phase) -> Aftermath {
     match failed_in {
         Phase::Running | Phase::Rebooting(_) => Aftermath::Drained,
         Phase::Draining(_) | Phase::Drained | Phase::Returning => Aftermath::InService,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_do_not_hide_a_cause_that_returns() {
+        let (mut timer, phase) = (StuckTimer::default(), ("a".to_owned(), Phase::Returning));
+        let (start, score) = (Some("failed start"), Some("no score"));
+        let steps = [
+            (0, start),
+            (15, start),
+            (16, None),
+            (60, start),
+            (75, start),
+            (76, None),
+            (77, score),
+        ];
+        let stuck_s = steps.map(|(s, cause)| timer.observe(&phase, cause, Mono(s * 1000)) / 1000);
+        assert_eq!(stuck_s, [0, 15, 0, 15, 30, 0, 0]);
     }
 }
