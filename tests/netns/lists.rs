@@ -57,7 +57,7 @@ fn await_lines(cluster: &Cluster<'_>, host: &str, command: &str, count: usize) {
 }
 
 fn addresses_and_routes() {
-    const ADDRESSES: &str = "ip -o address show to 10.77.0.128/26 dynamic";
+    const ADDRESSES: &str = "ip -o address show to 10.77.0.128/26 permanent";
     const ROUTES: &str = "ip route show root 10.78.0.0/16";
     if !crate::has_programs(&["ip", "nft"]) {
         return;
