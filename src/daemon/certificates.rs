@@ -150,7 +150,7 @@ impl CertificateManager {
                     Some(reply) => drop(self.renewal_requests.send(reply)),
                     None => return,
                 },
-                () = sleep(RENEWAL_CHECK_INTERVAL) => {}
+                () = crate::clock::next_beat(RENEWAL_CHECK_INTERVAL) => {}
             }
             if states.has_changed().is_err() {
                 return;

@@ -7,7 +7,7 @@ use super::runtime;
 use crate::presence;
 use crate::rpc::Paths;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const EXPLANATION: &str = "another machine already runs as this node, so this one is a copy of \
     it: shut it down, or, if it is to replace the other one, power that off and reboot this one";
@@ -22,7 +22,7 @@ pub(super) fn check(paths: &Paths) -> anyhow::Result<()> {
 /// Completes, with the reason to exit, when a voter reports this boot as a duplicate.
 pub(super) async fn await_report(paths: Paths, presence: presence::Handle, boot: u64) -> String {
     while !presence::is_duplicate(&presence, boot) {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        crate::clock::next_beat(POLL_INTERVAL).await;
     }
     if let Some(marker) = runtime::duplicate_marker(&paths) {
         // Without the marker, the voters refuse the next daemon too.

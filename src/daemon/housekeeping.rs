@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::cib::config::moves::Move;
 use crate::cib::{Command, Origin, Patch, patch};
-use crate::clock::{Mono, wall_s};
+use crate::clock::{Mono, next_beat, wall_s};
 use crate::counts;
 use crate::raft::rollback::{self, Dependents};
 use crate::raft::{Error, Raft, State};
@@ -49,12 +49,11 @@ impl ConfirmationTimer {
 
 /// Runs the housekeeping loop.
 pub(super) async fn run_loop(raft: Raft, name: NodeName) {
-    let mut interval = tokio::time::interval(CHECK_INTERVAL);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut beat = Box::pin(next_beat(CHECK_INTERVAL));
     let (mut states, mut timer) = (raft.watch(), ConfirmationTimer::default());
     loop {
         tokio::select! {
-            _ = interval.tick() => {}
+            () = &mut beat => beat.set(next_beat(CHECK_INTERVAL)),
             changed = states.changed() => {
                 if changed.is_err() {
                     return;

@@ -164,7 +164,7 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
             .get(&me)
             .is_some_and(|it| it.role.runs_resources())
         {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            crate::clock::next_beat(CHECK_INTERVAL).await;
             continue;
         }
         let version = state.cib.version();
@@ -201,7 +201,7 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
             incomplete_syncs = if missing { incomplete_syncs + 1 } else { 0 };
         }
         checks += 1;
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        crate::clock::next_beat(CHECK_INTERVAL).await;
     }
 }
 

@@ -61,6 +61,24 @@ impl Mono {
     }
 }
 
+/// Sleeps until the time since boot is the next multiple of `period`. Periodic tasks that wait this
+/// way share their wake-ups, which cost more than their work.
+pub async fn next_beat(period: Duration) {
+    let period_us = period.as_micros() as u64;
+    tokio::time::sleep(Duration::from_micros(
+        period_us - beat_clock_us() % period_us,
+    ))
+    .await;
+}
+
+fn beat_clock_us() -> u64 {
+    #[cfg(any(debug_assertions, feature = "simulation"))]
+    if let Some((mono, _)) = SIMULATED.get() {
+        return mono.0 * 1000;
+    }
+    boot_us()
+}
+
 /// A timer that fires later than this indicates a stall, not an ordinary scheduling delay.
 const MIN_STALL: Duration = Duration::from_millis(100);
 

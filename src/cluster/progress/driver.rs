@@ -15,7 +15,7 @@ use super::two_node::{self, PairObservation};
 use crate::attributes;
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib};
-use crate::clock::{Mono, effective_options, input_at, wall_s};
+use crate::clock::{Mono, effective_options, input_at, next_beat, wall_s};
 use crate::coordinator;
 use crate::degradation::{self, Degradation};
 use crate::lifecycle::restart;
@@ -134,7 +134,7 @@ impl Driver {
                 .progress()
                 .set_address_lease(has_address_lease);
             self.presence.progress().set_own(self.own_progress());
-            sleep(STEP_INTERVAL).await;
+            next_beat(STEP_INTERVAL).await;
         }
     }
 
@@ -153,7 +153,7 @@ impl Driver {
     async fn watch_attributes(&self) {
         let mut unwritten = None;
         loop {
-            sleep(RECOVERY_INTERVAL).await;
+            next_beat(RECOVERY_INTERVAL).await;
             let is_waiting = !self.can_commit() && self.attribute_holds_up_recovery().await;
             let begin = || self.backlog.results(Urgency::Always);
             unwritten = is_waiting.then(|| unwritten.unwrap_or_else(begin));
@@ -164,7 +164,7 @@ impl Driver {
     async fn watch_notifications(&self) {
         loop {
             let previous = Mono::now();
-            sleep(RECOVERY_INTERVAL).await;
+            next_beat(RECOVERY_INTERVAL).await;
             if !self.backlog.has_notification_before(previous) {
                 continue;
             }
@@ -201,7 +201,7 @@ impl Driver {
         let (mut responds_since, mut previous_response) = (Mono(0), Mono(0));
         loop {
             let Some((peer, responded_at, loss_timeout_ms)) = self.raft.peer_contact() else {
-                sleep(STEP_INTERVAL).await;
+                next_beat(STEP_INTERVAL).await;
                 continue;
             };
             if responded_at.since(previous_response) > loss_timeout_ms {
@@ -325,7 +325,7 @@ impl Driver {
                     }
                 }
             }
-            sleep(STEP_INTERVAL).await;
+            next_beat(STEP_INTERVAL).await;
         }
     }
 

@@ -43,7 +43,7 @@ impl Inner {
             let (mut source, mut limit) = (self.me, FETCH_TIMEOUTS.0);
             loop {
                 if !self.needs_replica() {
-                    sleep(CHECK_INTERVAL).await;
+                    crate::clock::next_beat(CHECK_INTERVAL).await;
                     continue;
                 }
                 let leader = match source == self.me {

@@ -23,6 +23,9 @@ use crate::terms::{NodeId, Term};
 /// Interval at which the leader reconciles voters with members while they differ.
 const RECONCILE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Interval between checks for a stalled disk.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
 /// How much longer a leadership transfer waits for an election on slow disks.
 const SLOW_ELECTION_MS: u64 = 10_000;
 
@@ -140,7 +143,7 @@ pub(super) async fn log_disk_stalls(inner: Arc<Inner>) {
         }
         tokio::select! {
             biased;
-            () = sleep(Duration::from_millis(max_stall_ms)) => {}
+            () = clock::next_beat(STALL_CHECK_INTERVAL) => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
     }

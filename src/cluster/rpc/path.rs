@@ -238,12 +238,17 @@ async fn probe_periodically(path: Weak<Path>, members: Arc<AtomicUsize>) {
             }
             let members = members.load(Ordering::Relaxed);
             match (path.condition(), members >= link::LARGE_CLUSTER_MEMBERS) {
-                (PathCondition::Up, true) => PROBE_INTERVAL_PER_MEMBER * members as u32,
-                (PathCondition::Up, false) | (_, true) => HEALTHY_PROBE_INTERVAL,
-                (_, false) => UNHEALTHY_PROBE_INTERVAL,
+                (PathCondition::Up, true) => Some(PROBE_INTERVAL_PER_MEMBER * members as u32),
+                (PathCondition::Up, false) => None,
+                (_, true) => Some(HEALTHY_PROBE_INTERVAL),
+                (_, false) => Some(UNHEALTHY_PROBE_INTERVAL),
             }
         };
-        sleep(pause).await;
+        // A large cluster's probes would arrive in bursts if they shared a beat.
+        match pause {
+            Some(pause) => sleep(pause).await,
+            None => crate::clock::next_beat(HEALTHY_PROBE_INTERVAL).await,
+        }
     }
 }
 

@@ -100,7 +100,7 @@ impl Peers {
         let (mut pause_ms, mut attempted_at) = (0, Mono::now());
         let listening_since = Mono::now();
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            crate::clock::next_beat(CHECK_INTERVAL).await;
             let members = raft.local().members.clone();
             let is_leader = raft.leadership().borrow().mine;
             let Some(me) = members.get(&raft.node()).filter(|_| is_leader) else {
