@@ -5,6 +5,7 @@ mod cluster_link;
 mod guard_link;
 mod guard_upgrade;
 mod inherited;
+mod pace;
 mod perform;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ use crate::rpc::Peers;
 use crate::terms::{NodeId, NodeName, Term};
 
 pub(super) use guard_link::GuardLink;
+use pace::{IDLE_TICK_MS, Pace};
 
 /// The state of the main loop.
 pub(super) struct Router {
@@ -113,9 +115,14 @@ enum Input {
     Tick,
 }
 
-/// Tick interval. Each tick sends the lease to the guard process and re-evaluates whether this
-/// node's coordinator may issue commands.
-const TICK_INTERVAL: Duration = Duration::from_millis(100);
+/// Waits for the next tick. Each tick sends the lease to the guard process and re-evaluates whether
+/// this node's coordinator may issue commands.
+async fn next_tick(at: Option<Mono>) {
+    match at {
+        Some(at) => tokio::time::sleep(at.wait_from(Mono::now())).await,
+        None => clock::next_beat(Duration::from_millis(IDLE_TICK_MS)).await,
+    }
+}
 
 impl Router {
     /// Routes events until a component exits. Returns a message that names that component.
@@ -126,8 +133,9 @@ impl Router {
 
     async fn route(&mut self, mut inbox: Inbox) -> Result<std::convert::Infallible, &'static str> {
         let mut leadership = self.raft.leadership();
-        let mut tick = tokio::time::interval(TICK_INTERVAL);
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut pace = Pace::default();
+        pace.record_event(Mono::now());
+        let mut tick = Box::pin(next_tick(pace.next_tick()));
         self.inherit_resources();
         self.members_changed().await;
         self.poll_watchdog().await;
@@ -144,8 +152,15 @@ impl Router {
                 effect = inbox.attributes.recv() => Input::Attributes(effect.ok_or("the attribute manager")?),
                 Some(request) = inbox.router_requests.recv() => Input::Request(request),
                 Some(two_node_request) = inbox.two_node_requests.recv() => Input::TwoNode(two_node_request),
-                _ = tick.tick() => Input::Tick,
+                () = &mut tick => Input::Tick,
             };
+            if !matches!(input, Input::Tick) {
+                let was_idle = pace.next_tick().is_none();
+                pace.record_event(Mono::now());
+                if was_idle {
+                    tick.set(next_tick(pace.next_tick()));
+                }
+            }
             self.steps.fetch_add(1, Ordering::Relaxed);
             // Check on every event, not only on ticks: the executor and fencer need the term to
             // reject stale commands.
@@ -192,7 +207,10 @@ impl Router {
                     };
                     self.step(event).await;
                 }
-                Input::Tick => self.tick().await,
+                Input::Tick => {
+                    self.tick(&mut pace).await;
+                    tick.set(next_tick(pace.next_tick()));
+                }
             }
         }
     }
@@ -366,7 +384,8 @@ impl Router {
         self.coordinator.set_votes(votes);
     }
 
-    async fn tick(&mut self) {
+    async fn tick(&mut self, pace: &mut Pace) {
+        let began = Mono::now();
         if self.raft.leadership().borrow().mine {
             self.announce_votes();
         }
@@ -400,7 +419,13 @@ impl Router {
             self.step(Event::PeerReturned).await;
         }
         self.select_voters(Mono::now());
-        self.guard.probe();
+        // The guard's timeouts are short in two-node mode, with a watchdog and with `address-lease`.
+        let has_work = busy
+            || self.raft.two_node().is_some()
+            || self.guard.needs_frequent_ticks(self.node.cib())
+            || self.node.is_replanning();
+        self.guard
+            .probe(pace.record_tick(began, has_work, &self.presence.snapshot()));
         self.poll_watchdog().await;
         self.poll_gate().await;
     }

@@ -41,9 +41,9 @@ impl GuardProbe {
         }
     }
 
-    /// Call this every 100 ms, with the lease that was last sent to the guard.
-    pub(crate) fn tick(&mut self, lease: Option<Lease>) {
-        self.ticks += 1;
+    /// Takes the ticks of 100 ms since the last call, and the lease that was last sent to the guard.
+    pub(crate) fn tick(&mut self, ticks: u32, lease: Option<Lease>) {
+        self.ticks += ticks;
         match self.request.as_ref() {
             None if self.ticks < REQUEST_INTERVAL_TICKS => return,
             None => {

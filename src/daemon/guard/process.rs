@@ -51,7 +51,7 @@ pub(crate) async fn connect_or_spawn(
     while !connected() {
         tokio::time::sleep(Duration::from_millis(5)).await;
         // An attempt to connect to a hung guard takes a whole tick.
-        probe.tick(None);
+        probe.tick(1, None);
         if Mono::now().since(checked_at) >= RESPAWN_CHECK_INTERVAL_MS {
             checked_at = Mono::now();
             // The new guard may have found an expired lease in the journal, acted, and exited.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::Router;
 use super::guard_upgrade::GuardUpgrade;
+use crate::cib::Cib;
 use crate::cib::config::options;
 use crate::clock::Mono;
 use crate::guard::{self, CachedWatchdogStatus, GuardClient, GuardProbe, Journal};
@@ -20,7 +21,7 @@ use crate::{executor, runtime};
 const GUARD_RESPAWN_INTERVAL_MS: u64 = 2_000;
 
 /// Interval between checks of the address gate and of the addresses that the guard has removed.
-const GATE_CHECK_INTERVAL_MS: u64 = 500;
+const GATE_CHECK_INTERVAL_MS: u64 = 450;
 
 /// What the main loop knows about the guard, and needs to replace it.
 pub(crate) struct GuardLink {
@@ -78,9 +79,16 @@ impl GuardLink {
     }
 
     /// Checks that the guard still responds.
-    pub(super) fn probe(&mut self) {
+    pub(super) fn probe(&mut self, ticks: u32) {
         let lease = self.client().last_lease();
-        self.probe.tick(lease);
+        self.probe.tick(ticks, lease);
+    }
+
+    /// Whether a missing guard must be replaced within a fraction of a second.
+    pub(super) fn needs_frequent_ticks(&self, cib: &Cib) -> bool {
+        !self.was_connected
+            || self.watchdog.armed_ms() > 0
+            || options::value(cib, "address-lease").is_some()
     }
 
     pub(super) fn send_lease(&mut self, lease: Lease) {

@@ -185,6 +185,11 @@ impl Machine {
         }
     }
 
+    /// Whether a later tick must update the stop plan or end a suspension of addresses.
+    pub fn is_replanning(&self) -> bool {
+        self.takeover.is_stale || self.takeover.suspended_after.is_some()
+    }
+
     pub(super) fn on_ownership_changed(&mut self) {
         self.takeover.is_stale = true;
     }
