@@ -1,7 +1,7 @@
 //! Pre-votes and elections on slow disks and links. A reply counts however late it arrives, as long
 //! as nothing has superseded its request.
 //!
-//! An election takes five disk writes in sequence, and the next one would void it. A candidate
+//! An election takes two disk writes in sequence, and the next one would void it. A candidate
 //! therefore starts none, and supports none, while it can still win. It repeats its pre-vote
 //! meanwhile, which holds back the other voters' timers as a leader's heartbeat does.
 
@@ -64,7 +64,8 @@ impl Inner {
             }
         };
         let joint = metrics.membership_config.membership().get_joint_config();
-        match (campaign.votes.is_empty(), is_majority(joint, may_vote)) {
+        let is_saving = campaign.votes.is_empty() || self.log.disk_progress().is_saving_vote();
+        match (is_saving, is_majority(joint, may_vote)) {
             (true, _) => CampaignPhase::SavingVote,
             (false, true) => CampaignPhase::Collecting,
             (false, false) => CampaignPhase::Over,
@@ -130,6 +131,7 @@ impl Inner {
         superseded_at < Some(began)
             && !self.has_missed_override()
             && self.leader_contact() < began
+            && !self.log.disk_progress().is_saving_vote()
             && self.campaign_phase() == CampaignPhase::Over
             && !*self.stop.borrow()
     }
@@ -182,7 +184,10 @@ impl Inner {
         let mut last_grant = self.last_pre_vote_grant(|to| to != from);
         let mut input = self.election_input();
         // `last_grant` covers the grants to other candidates.
-        input.last_contact = self.leader_contact();
+        input.last_contact = match self.log.disk_progress().is_saving_vote() {
+            true => now,
+            false => self.leader_contact(),
+        };
         let earlier = *self.last_vote_grant.lock().expect("no panic while held");
         let earlier = (earlier.map_or(from, |(grantee, _)| grantee), own_log);
         let leaderless_ms = now.since(input.last_contact);

@@ -28,7 +28,7 @@ pub(super) struct Campaign {
     pub(super) generation: u64,
     pub(super) pre_voted_at: Mono,
     pub(super) began: Mono,
-    /// The vote requests, which openraft sends once this node's own vote is on disk.
+    /// The vote requests that openraft has sent.
     pub(super) votes: BTreeMap<NodeId, VoteStatus>,
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use super::store::WriteCallback;
 use super::wake_order::in_order;
 use crate::clock::Mono;
 
@@ -23,6 +24,8 @@ struct DiskState {
     sync_ms: u64,
     /// Error of a failed write that was already reported as successful.
     failed: Option<String>,
+    /// The number of votes that are being written.
+    unsaved_votes: usize,
 }
 
 impl DiskProgress {
@@ -50,6 +53,31 @@ impl DiskProgress {
             let _ = state.wait_for(|state| state.durable >= Some(index)).await;
         })
         .await;
+    }
+
+    pub(super) fn is_saving_vote(&self) -> bool {
+        self.state.borrow().unsaved_votes > 0
+    }
+
+    /// Waits until every vote is durable, or its write has failed.
+    pub(super) async fn wait_for_votes(&self) {
+        let mut state = self.state.subscribe();
+        in_order(async {
+            let _ = (state.wait_for(|it| it.unsaved_votes == 0 || it.failed.is_some())).await;
+        })
+        .await;
+    }
+
+    /// Records the start of a vote's write, and returns the function that takes its result.
+    pub(super) fn begin_vote(&self) -> WriteCallback {
+        self.state.send_modify(|state| state.unsaved_votes += 1);
+        let state = Arc::clone(&self.state);
+        Box::new(move |result| {
+            state.send_modify(|state| {
+                state.unsaved_votes -= 1;
+                state.failed = (state.failed.take()).or(result.err().map(|e| e.to_string()));
+            });
+        })
     }
 
     /// Returns how long writes have been pending without progress, in milliseconds.

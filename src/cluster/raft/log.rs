@@ -367,14 +367,23 @@ impl RaftLogStorage<TypeConfig> for Log {
         // Reject commands from older terms before any other node can learn of the new term.
         self.highest_term
             .fetch_max(vote.leader_id.term, Ordering::SeqCst);
-        let write = match seeded(Bug::ForgetVote) {
-            true => Write::Committed,
-            false => Write::Vote(*vote),
-        };
-        let result = self.store.write_wait(write).await;
-        result.map_err(|e| storage_error(ErrorSubject::Vote, ErrorVerb::Write, &e))?;
-        self.shared().vote = Some(*vote);
-        Ok(())
+        // That a majority has granted a vote need not survive a restart: its leader says so again.
+        let earlier = self.shared().vote.replace(*vote);
+        if earlier.is_none_or(|it| it.leader_id != vote.leader_id) {
+            let write = match seeded(Bug::ForgetVote) {
+                true => Write::Committed,
+                false => Write::Vote(*vote),
+            };
+            self.store.write(write, self.disk.begin_vote());
+        }
+        // A candidate asks for votes while it saves its own. It must wait here before it leads.
+        if vote.committed || vote.leader_id.voted_for != Some(self.store.identity().node) {
+            self.disk.wait_for_votes().await;
+        }
+        match self.disk.failure() {
+            Some(why) => Err(storage_error(ErrorSubject::Vote, ErrorVerb::Write, &why)),
+            None => Ok(()),
+        }
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {

@@ -147,11 +147,11 @@ pub async fn compact(raft: &Raft) {
     }
 }
 
-/// Returns the term in which a request or response shows that its sender has voted or leads.
+/// Returns the term in which a request or response shows that its sender has granted a vote or
+/// leads. A candidate's vote for itself binds it only once it leads.
 pub fn term_of_vote(bytes: &[u8], is_request: bool) -> Option<u64> {
     let vote = match is_request {
         true => match decode(bytes).ok()?.0 {
-            Message::Vote(request) => request.vote,
             Message::Append(request) => request.vote,
             _ => return None,
         },

@@ -235,6 +235,13 @@ fn leader_stays_and_is_replaced_in_time_on_slow_disks_and_links() {
 }
 
 #[test]
+fn election_on_slow_disks_takes_two_writes() {
+    let mut cluster = Cluster::new(3);
+    cluster.slow_down(&[1, 2, 3], 2_000, 2);
+    assert!(cluster.fail_over() < 2 * 2_000 + 1_000);
+}
+
+#[test]
 fn leader_with_a_slow_disk_yields_to_a_faster_majority() {
     for sync_ms in [2_000, u64::MAX] {
         let mut cluster = Cluster::new(3);
