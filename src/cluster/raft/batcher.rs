@@ -1,10 +1,13 @@
 //! The leader's write queue: combines concurrent writes into log entries and returns their results.
 
+use std::time::Duration;
+
 use openraft::ServerState;
 use openraft::error::{ClientWriteError, RaftError};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
+use super::disk::DiskProgress;
 use super::instance::{InstanceSlot, while_leading};
 use super::type_config::Request;
 use super::types::{ClientWrite, WriteResponse};
@@ -14,6 +17,9 @@ use crate::terms::NodeId;
 /// Maximum number of writes and bytes per log entry. A larger entry could not be replicated.
 const MAX_BATCH_WRITES: usize = 128;
 const MAX_BATCH_BYTES: usize = 8 << 20;
+/// The first write of an entry waits for others for this fraction of a disk sync, up to a limit.
+const LINGER_DIVISOR: u64 = 20;
+const MAX_LINGER_MS: u64 = 100;
 
 pub(super) struct QueuedWrite {
     pub(super) write: ClientWrite,
@@ -36,6 +42,7 @@ pub(super) enum SubmitResult {
 pub(super) async fn run(
     me: NodeId,
     instances: &InstanceSlot,
+    disk: &DiskProgress,
     mut queue: mpsc::Receiver<QueuedWrite>,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -46,6 +53,16 @@ pub(super) async fn run(
                 biased;
                 count = queue.recv_many(&mut waiting, MAX_BATCH_WRITES) => if count == 0 { return },
                 _ = stop.wait_for(|stop| *stop) => return,
+            }
+            // On a slow disk, a write that has just missed this entry would wait for two commits.
+            let linger_ms = (disk.sync_ms() / LINGER_DIVISOR).min(MAX_LINGER_MS);
+            if linger_ms > 0 {
+                sleep(Duration::from_millis(linger_ms)).await;
+                while waiting.len() < MAX_BATCH_WRITES
+                    && let Ok(write) = queue.try_recv()
+                {
+                    waiting.push(write);
+                }
             }
         }
         let fits = batch_len(waiting.iter().map(|w| w.bytes));

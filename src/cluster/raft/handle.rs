@@ -223,7 +223,8 @@ impl Raft {
         spawn_in_order(super::two_node_driver::run(inner(), effect_queue));
         let node = inner();
         spawn_in_order(async move {
-            batcher::run(node.me, &node.instances, queue, node.stop.subscribe()).await;
+            let disk = node.log.disk_progress();
+            batcher::run(node.me, &node.instances, disk, queue, node.stop.subscribe()).await;
         });
         spawn_in_order(super::tasks::run(inner()));
         spawn_in_order(super::tasks::stop_on_disk_failure(inner()));
