@@ -58,6 +58,8 @@ pub(super) struct FencingLog {
     /// Each entry, and when it was proposed.
     entries: BTreeMap<LogEntry, (EntryState, Mono)>,
     writes: Vec<LogWrite>,
+    /// How long the last entry took to commit.
+    pub(super) commit_ms: u64,
 }
 
 impl FencingLog {
@@ -71,9 +73,10 @@ impl FencingLog {
         if let LogWrite::Open(entry) = write
             && let Some((state, since)) = self.entries.get_mut(entry)
         {
+            self.commit_ms = now.since(*since);
             *state = match is_accepted {
                 true => EntryState::Committed {
-                    took_ms: now.since(*since),
+                    took_ms: self.commit_ms,
                 },
                 false => EntryState::Refused,
             };

@@ -31,7 +31,7 @@ impl Jobs {
 
     fn ensure_armed(&mut self, at: usize, now: Mono) -> bool {
         let job = &mut self.jobs[at];
-        let mut valid_ms = VALID_MS;
+        let mut valid_ms = VALID_MS.max(2 * self.log.commit_ms);
         if let Some(arming) = &job.arming {
             let (EntryState::Committed { .. }, age_ms) = self.log.require(now, &arming.entry)
             else {
