@@ -284,6 +284,9 @@ impl Client {
 
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
     use super::*;
     use crate::presence::QuorumHeartbeat;
 
@@ -299,6 +302,51 @@ mod tests {
             assert!(SESSIONS.with_borrow(BTreeMap::is_empty));
         };
         tokio::task::LocalSet::new().run_until(scenario).await;
+    }
+
+    /// Any bytes as a message.
+    struct Raw(Vec<u8>);
+
+    impl LeaseFrame for Raw {
+        fn encode(&self) -> Vec<u8> {
+            self.0.clone()
+        }
+
+        fn decode(body: &[u8]) -> std::io::Result<Self> {
+            Ok(Self(body.to_vec()))
+        }
+    }
+
+    /// Protobuf fields with random numbers and contents, which get further than random bytes.
+    fn fields() -> impl Strategy<Value = Vec<u8>> {
+        let field = (1..16_u8, any::<bool>(), vec(0..128_u8, 1..20));
+        vec(field, 0..12).prop_map(|all| {
+            let encode = |(number, is_nested, bytes): (u8, bool, Vec<u8>)| match is_nested {
+                true => [vec![number << 3 | 2, bytes.len() as u8], bytes].concat(),
+                false => vec![number << 3, bytes[0]],
+            };
+            all.into_iter().flat_map(encode).collect()
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn random_datagram_is_dropped_or_read_back_unchanged(
+            body in prop_oneof![vec(any::<u8>(), 0..200), fields()]
+        ) {
+            let secret = SessionSecret(std::array::from_fn(|at| at as u8));
+            let (mut node, mut voter) = Cipher::pair(&secret);
+            prop_assert_eq!(voter.open::<LeaseRequest>(&mut body.clone()), None);
+            let mut sealed = node.seal(&Raw(body.clone())).unwrap();
+            if let Some(request) = voter.open::<LeaseRequest>(&mut sealed) {
+                let again = voter.open::<LeaseRequest>(&mut node.seal(&request).unwrap());
+                prop_assert_eq!(again.map(|it| it.0), Some(request.0));
+            }
+            let mut sealed = voter.seal(&Raw(body)).unwrap();
+            if let Some(response) = node.open::<LeaseResponse>(&mut sealed) {
+                prop_assert_eq!(node.open(&mut voter.seal(&response).unwrap()), Some(response));
+            }
+        }
     }
 
     #[test]
