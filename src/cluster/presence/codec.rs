@@ -155,6 +155,7 @@ fn encode_heartbeat(heartbeat: &QuorumHeartbeat) -> lease::Question {
         number: heartbeat.number,
         heard: heartbeat.heard,
         term: heartbeat.term.0,
+        raft_term: heartbeat.raft_term.map(|it| it.0),
         roll: Some(encode_voter_config_id(heartbeat.roll)),
         wanted_ms: heartbeat.wanted_ms,
         word: Some(encode_advertised_policy(heartbeat.word)),
@@ -172,6 +173,7 @@ fn decode_heartbeat(heartbeat: lease::Question) -> QuorumHeartbeat {
         number: heartbeat.number,
         heard: heartbeat.heard,
         term: Term(heartbeat.term),
+        raft_term: heartbeat.raft_term.map(Term),
         roll: decode_voter_config_id(heartbeat.roll),
         wanted_ms: heartbeat.wanted_ms,
         word: heartbeat
@@ -203,6 +205,7 @@ fn encode_response(response: &VoterResponse) -> lease::Answer {
     lease::Answer {
         number: response.number,
         term: response.term.0,
+        raft_term: response.raft_term.map(|it| it.0),
         promise_ms: response.promise_ms,
         is_over: response.is_over,
         refusals: response.refusals.iter().map(refusal).collect(),
@@ -225,6 +228,7 @@ fn decode_response(response: lease::Answer) -> VoterResponse {
     VoterResponse {
         number: response.number,
         term: Term(response.term),
+        raft_term: response.raft_term.map(Term),
         promise_ms: response.promise_ms,
         is_over: response.is_over,
         refusals: response.refusals.into_iter().map(refusal).collect(),
@@ -335,6 +339,7 @@ mod tests {
                 heard: 8_900,
                 term: Term(4),
                 roll: voter_config,
+                raft_term: Some(Term(4)),
                 wanted_ms: 10_000,
                 word: POLICY,
                 doubts: vec![NodeId(1), NodeId(3)],
@@ -365,6 +370,7 @@ mod tests {
         let response = LeaseResponse::VoterResponse(VoterResponse {
             number: 9_000,
             term: Term(4),
+            raft_term: Some(Term(4)),
             promise_ms: 10_000,
             is_over: true,
             unrefused_ms: 70,

@@ -50,6 +50,14 @@ pub struct Tls {
     pub round: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
+/// Sets and reads the field `raft_term` of the messages.
+pub struct RaftTerms {
+    /// Returns it for a message to this node.
+    pub outgoing: Box<dyn Fn(NodeId, Mono) -> Option<Term> + Send>,
+    /// Takes it from a message of this node.
+    pub incoming: Box<dyn Fn(NodeId, Option<Term>, Mono) + Send>,
+}
+
 /// For how long queued events may postpone the next snapshot.
 const MAX_SNAPSHOT_AGE_MS: u64 = 10;
 
@@ -72,6 +80,8 @@ pub struct Settings {
     /// Term and index of the newest voter configuration in the Raft log. It is updated before the
     /// entry is acknowledged.
     pub newest_voters: Arc<Mutex<(u64, u64)>>,
+    /// Raft's heartbeats, which the lease messages carry.
+    pub raft_terms: RaftTerms,
 }
 
 /// The daemon's handle to the thread.
@@ -268,8 +278,13 @@ async fn run(
             seen_voter_config = voter_config;
             machine.step(now, Event::VoterConfigLogged(voter_config), &mut effects);
         }
-        if let Event::Response { from, answer } = &event {
-            paths.record_response(*from, answer.number);
+        match &event {
+            Event::Heartbeat(it) => (settings.raft_terms.incoming)(it.node, it.raft_term, now),
+            Event::Response { from, answer } => {
+                (settings.raft_terms.incoming)(*from, answer.raft_term, now);
+                paths.record_response(*from, answer.number);
+            }
+            _ => {}
         }
         if let Event::ConnectionClosed(node) = event
             && probes.get(&node).is_none_or(|task| task.is_finished())
@@ -284,7 +299,8 @@ async fn run(
         let mut for_daemon = Vec::new();
         for effect in effects.drain(..) {
             match effect {
-                Effect::SendHeartbeat(to, heartbeat) => {
+                Effect::SendHeartbeat(to, mut heartbeat) => {
+                    heartbeat.raft_term = (settings.raft_terms.outgoing)(to, now);
                     paths.send_heartbeat(
                         now,
                         to,
@@ -292,7 +308,8 @@ async fn run(
                         &LeaseRequest(heartbeat, progress.own()),
                     );
                 }
-                Effect::SendResponse(to, response) => {
+                Effect::SendResponse(to, mut response) => {
+                    response.raft_term = (settings.raft_terms.outgoing)(to, now);
                     links::send_response(to, &LeaseResponse::VoterResponse(response))
                 }
                 Effect::PersistRecord(record) => {

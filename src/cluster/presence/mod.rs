@@ -23,7 +23,7 @@ mod quorum_lease;
 mod tcp_probe;
 mod types;
 
-pub use driver::{Handle, OVERLAP_MS, Settings, Tls, is_duplicate, spawn};
+pub use driver::{Handle, OVERLAP_MS, RaftTerms, Settings, Tls, is_duplicate, spawn};
 pub use lease_store::VoterRecordStore;
 pub use machine::Machine;
 pub(crate) use progress::{Progress, Report};

@@ -46,7 +46,7 @@ struct LaneSelector {
 
 impl LaneSelector {
     /// One in this many heartbeats uses both lanes regardless, to keep the connections open.
-    const KEEPALIVE_EVERY: u64 = 10;
+    const KEEPALIVE_EVERY: u64 = 50;
 
     fn select_for_heartbeat(&mut self, number: u64) -> &'static [Lane] {
         let both = self.waiting.is_some() || self.sent.is_multiple_of(Self::KEEPALIVE_EVERY);

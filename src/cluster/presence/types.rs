@@ -36,6 +36,8 @@ pub struct QuorumHeartbeat {
     /// From the leader: nodes, each with a threshold in milliseconds. The voter must refuse a node
     /// if the voter has not heard from it for that long either.
     pub suspects: Vec<(NodeId, u64)>,
+    /// The term of a piggybacked Raft heartbeat or acknowledgement. The driver sets and reads it.
+    pub raft_term: Option<Term>,
 }
 
 /// How an incarnation of a node began.
@@ -103,6 +105,8 @@ pub struct VoterResponse {
     /// How long the voter has not refused the node; 0 if unknown.
     #[doc(hidden)]
     pub unrefused_ms: u64,
+    /// The term of a piggybacked Raft heartbeat or acknowledgement. The driver sets and reads it.
+    pub raft_term: Option<Term>,
 }
 
 /// A voter's commitment not to renew a node's lease for a limited time.

@@ -83,6 +83,15 @@ impl Acks {
         }
     }
 
+    /// Records an acknowledgement in a lease message, which says nothing about the round trip.
+    pub(super) fn record_piggybacked(&self, node: NodeId, term: u64, now: Mono) {
+        let mut state = self.state();
+        if let Some(follower) = state.followers.get_mut(&node).filter(|it| it.term == term) {
+            follower.contact = follower.contact.max(now);
+            follower.processing_until = follower.processing_until.max(now);
+        }
+    }
+
     pub(super) fn set_leading(&self, leading: Option<(NodeId, Vec<BTreeSet<NodeId>>)>) {
         self.state().leading = leading;
     }

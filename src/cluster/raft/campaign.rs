@@ -37,10 +37,6 @@ fn is_majority(joint: &[BTreeSet<NodeId>], is_for: impl Fn(&NodeId) -> bool) -> 
 }
 
 impl Inner {
-    fn leader_contact(&self) -> Mono {
-        Mono(self.leader_contact_ms.load(Ordering::Relaxed))
-    }
-
     pub(super) fn campaign_phase(&self) -> CampaignPhase {
         let metrics = self.metrics();
         let state = &mut *self.connections.candidacy.state();

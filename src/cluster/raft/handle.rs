@@ -25,6 +25,7 @@ use super::network::{
     is_keepalive, json_refusal, repeat_until_answered, send_request,
 };
 use super::override_marker::Override;
+use super::piggyback::Piggyback;
 use super::state::State;
 use super::store::{Contents, Identity, Store};
 use super::two_node_driver::TwoNode;
@@ -105,8 +106,6 @@ pub(super) struct Inner {
     pub(super) client: Uuid,
     pub(super) seq: AtomicU64,
     pub(super) batch: mpsc::Sender<QueuedWrite>,
-    /// When a message from a leader last arrived, as a [`Mono`] value.
-    pub(super) leader_contact_ms: AtomicU64,
     /// The node to which this node last granted a vote or pre-vote (possibly itself), and when.
     pub(super) last_vote_grant: Mutex<Option<(NodeId, Mono)>>,
     pub(super) acks: Acks,
@@ -201,7 +200,6 @@ impl Raft {
             client,
             seq: AtomicU64::new(0),
             batch,
-            leader_contact_ms: AtomicU64::new(Mono::now().0),
             last_vote_grant: Mutex::new(None),
             acks,
             forward_ms: AtomicU64::new(0),
@@ -476,7 +474,12 @@ impl Raft {
 
     /// Returns when this node last heard from the leader.
     pub fn last_leader_contact(&self) -> Mono {
-        Mono(self.inner.leader_contact_ms.load(Ordering::Relaxed))
+        self.inner.leader_contact()
+    }
+
+    /// Returns the heartbeats that the lease messages carry.
+    pub fn piggyback(&self) -> Piggyback {
+        self.inner.connections.piggyback.clone()
     }
 
     /// Returns whether this node has been removed from the cluster, according to its local state.
@@ -743,6 +746,7 @@ impl Inner {
                 let reply = self.core().append_entries(rpc).await;
                 if reply.is_ok() && current >= highest() {
                     self.record_leader_contact();
+                    (self.connections.piggyback).set_following(Some((from, Term(current))));
                 }
                 Reply::Append(reply)
             }
@@ -821,7 +825,13 @@ impl Inner {
     }
 
     pub(super) fn record_leader_contact(&self) {
-        self.leader_contact_ms
-            .fetch_max(Mono::now().0, Ordering::Relaxed);
+        self.connections
+            .piggyback
+            .record_leader_contact(Mono::now());
+    }
+
+    /// Returns when a message from a leader last arrived.
+    pub(super) fn leader_contact(&self) -> Mono {
+        self.connections.piggyback.leader_contact()
     }
 }

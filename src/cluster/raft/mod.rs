@@ -37,6 +37,7 @@ mod new_member;
 mod offline;
 mod override_marker;
 mod ownership;
+mod piggyback;
 mod progress_checks;
 mod quorum_override;
 mod reads;
@@ -76,6 +77,7 @@ pub use history::{History, HistoryEntry};
 pub use level_upgrade::UPGRADE_STEP;
 #[doc(hidden)]
 pub use ownership::EXECUTOR_CLIENTS;
+pub use piggyback::Piggyback;
 pub use quorum_override::{is_quorum_overridden, override_quorum, resume_quorum_override};
 pub use role_record::RoleOrigin;
 pub use state::{State, voting_members};

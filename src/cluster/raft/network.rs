@@ -26,13 +26,14 @@ use super::candidacy::{Candidacy, VoteStatus};
 use super::codec::{self, Protobuf};
 use super::learner_pacing::{IDLE_INTERVAL_MS, PacedLearners};
 use super::log::Log;
+use super::piggyback::Piggyback;
 use super::two_node::Hello;
 use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote};
 use super::types::{ClientWrite, Level, Timing, Transport, TransportError, WriteResponse};
 use crate::clock::Mono;
 use crate::link::LATE_REPLY_TIMEOUT;
 use crate::seeded::{Bug, seeded};
-use crate::terms::NodeId;
+use crate::terms::{NodeId, Term};
 
 /// Backoff before retrying an unreachable node.
 const UNREACHABLE_BACKOFF_MS: u64 = 100;
@@ -191,15 +192,18 @@ pub(crate) struct ConnectionFactory {
     pub(super) acks: Acks,
     pub(super) candidacy: Candidacy,
     pub(super) paced: PacedLearners,
+    pub(super) piggyback: Piggyback,
     log: Log,
     timing: Timing,
 }
 
 impl ConnectionFactory {
     pub(crate) fn new(transport: Arc<dyn Transport>, log: Log, timing: Timing) -> Self {
+        let acks = Acks::default();
         Self {
             transport,
-            acks: Acks::default(),
+            piggyback: Piggyback::new(acks.clone(), log.highest_term(), timing.heartbeat_ms),
+            acks,
             candidacy: Candidacy::default(),
             paced: PacedLearners::default(),
             log,
@@ -375,7 +379,8 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         let (sent_at, mut keepalive_at) = (Mono::now(), self.next_keepalive_at());
         let (pause, commit) = (self.shared.paced.pause(self.to), rpc.leader_commit);
         let is_repeat = |(at, known)| known == commit && sent_at.since(at) < IDLE_INTERVAL_MS;
-        if pause.is_some()
+        let piggyback = self.shared.piggyback.clone();
+        if (pause.is_some() || piggyback.covers(self.to, sent_at))
             && is_heartbeat
             && prev_log_id == self.matched
             && self.informed.is_some_and(is_repeat)
@@ -383,6 +388,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
             return Ok(AppendEntriesResponse::Success);
         }
         self.informed = None;
+        piggyback.record_request(self.to);
         let message = Message::Append(rpc);
         let reply = async {
             match pause.is_some() && !is_heartbeat {
@@ -429,7 +435,10 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
                     self.with_keepalives((vote, &mut keepalive_at), may_lead, durable)
                         .await?;
                 }
-                self.informed = response.is_success().then_some((sent_at, commit));
+                if response.is_success() {
+                    self.informed = Some((sent_at, commit));
+                    piggyback.record_success(self.to, Term(vote.leader_id.term), sent_at);
+                }
                 if let Some(pause) = pause.filter(|_| !is_heartbeat) {
                     tokio::time::sleep(pause).await;
                 }

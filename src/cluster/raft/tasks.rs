@@ -51,6 +51,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
             election.step(now, input)
         } else {
             // Raft traffic is blocked, so this node neither leads nor votes.
+            inner.connections.piggyback.set_following(None);
             ElectionAction::Wait(now.plus(inner.config.timing.heartbeat_ms))
         };
         inner.publish_leadership();
@@ -58,7 +59,9 @@ pub(super) async fn run(inner: Arc<Inner>) {
             ElectionAction::Wait(at) => at,
             ElectionAction::Heartbeat(next) => {
                 // If Raft has stopped, the metrics check below detects it.
-                let _ = inner.core().trigger().heartbeat().await;
+                if !inner.are_heartbeats_piggybacked(now) {
+                    let _ = inner.core().trigger().heartbeat().await;
+                }
                 inner.send_keepalives_while_writing();
                 next
             }
@@ -226,10 +229,12 @@ impl Inner {
                 && !self.store.health().is_retrying(),
             sole_voter: voters.len() == 1,
             rank: voters.iter().filter(before).count() as u64,
-            last_contact: Mono(self.leader_contact_ms.load(Ordering::Relaxed)).max(
-                self.last_pre_vote_grant(|to| to != self.me)
-                    .unwrap_or_default(),
-            ),
+            last_contact: match self.log.disk_progress().is_saving_vote() {
+                true => Mono::now(),
+                false => (self.last_pre_vote_grant(|to| to != self.me))
+                    .unwrap_or_default()
+                    .max(self.leader_contact()),
+            },
             campaign: self.campaign_phase(),
             is_urgent: options::value(&self.state.borrow().cib, "address-lease").is_some(),
             resigned_until: Mono(self.resigned_until.load(Ordering::Relaxed)),
@@ -283,6 +288,13 @@ impl Inner {
         let joint = metrics.membership_config.membership().get_joint_config();
         self.acks
             .set_leading(is_leading.then(|| (self.me, joint.clone())));
+        let may_lead = is_leading
+            && self.two_node.is_raft_enabled()
+            && self.connections.disqualifying_stall_ms().is_none();
+        let led_term = may_lead.then_some(Term(metrics.current_term));
+        self.connections
+            .piggyback
+            .set_leading(led_term, Mono::now());
         if is_leading {
             self.connections.paced.update(&self.state.borrow(), joint);
         }
@@ -308,6 +320,12 @@ impl Inner {
         });
     }
 
+    fn are_heartbeats_piggybacked(&self, now: Mono) -> bool {
+        let metrics = self.metrics();
+        let nodes = metrics.membership_config.nodes().map(|(id, _)| *id);
+        (nodes.filter(|id| *id != self.me)).all(|id| self.connections.piggyback.covers(id, now))
+    }
+
     /// openraft sends nothing while it waits for this leader's disk, as it does for a change of
     /// voters.
     fn send_keepalives_while_writing(&self) {
@@ -330,13 +348,15 @@ impl Inner {
 
     fn stop_leading(&self) {
         self.acks.set_leading(None);
+        self.connections.piggyback.set_leading(None, Mono::now());
+        self.connections.piggyback.set_following(None);
         self.leadership.send_modify(|now| now.mine = false);
     }
 
     /// Returns whether no leader has been heard for much longer than the election timeout.
     fn is_leader_overdue(&self, metrics: &Metrics) -> bool {
         let timing = self.config.timing;
-        let last_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
+        let last_contact = self.leader_contact();
         let voters = metrics.membership_config.membership().voter_ids().count() as u64;
         let is_paced = paced_members(&self.state.borrow()).any(|id| id == self.me);
         let last_contact = match is_paced {

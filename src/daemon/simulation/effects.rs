@@ -234,6 +234,17 @@ impl World {
 
     pub(super) fn step_presence(&mut self, n: usize, event: presence::Event) {
         let mono = self.nodes[n].local_time(self.now);
+        let piggyback = self.nodes[n].replica.as_ref().map(|it| it.raft.piggyback());
+        match (&event, &piggyback) {
+            (presence::Event::Heartbeat(it), Some(raft)) => {
+                raft.incoming(it.node, it.raft_term, mono);
+            }
+            (presence::Event::Response { from, answer }, Some(raft)) => {
+                raft.incoming(*from, answer.raft_term, mono);
+            }
+            _ => {}
+        }
+        let raft_term = |to| piggyback.as_ref()?.outgoing(to, mono);
         let mut effects = Vec::new();
         let begun = self.start_leader_cpu_timer(n);
         self.nodes[n]
@@ -248,10 +259,12 @@ impl World {
         }
         for effect in effects {
             match effect {
-                presence::Effect::SendHeartbeat(to, heartbeat) => {
+                presence::Effect::SendHeartbeat(to, mut heartbeat) => {
+                    heartbeat.raft_term = raft_term(to);
                     self.send(n, node_index(to), NetMessage::Heartbeat(heartbeat));
                 }
-                presence::Effect::SendResponse(to, response) => {
+                presence::Effect::SendResponse(to, mut response) => {
+                    response.raft_term = raft_term(to);
                     self.send(n, node_index(to), NetMessage::VoterResponse(response));
                 }
                 presence::Effect::PersistRecord(voter_record) => {

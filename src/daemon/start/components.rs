@@ -265,6 +265,13 @@ async fn start_presence(
         tls: lease_tls(&node.keys, config.cluster),
         highest_term: raft.highest_term(),
         newest_voters: raft.newest_voters(),
+        raft_terms: {
+            let (sender, receiver) = (raft.piggyback(), raft.piggyback());
+            presence::RaftTerms {
+                outgoing: Box::new(move |to, now| sender.outgoing(to, now)),
+                incoming: Box::new(move |from, term, now| receiver.incoming(from, term, now)),
+            }
+        },
     })?;
     presence.send(presence::Event::Startup(node.startup)).await;
     let renewals = Mutex::new(RenewalSender::new(&paths.data));

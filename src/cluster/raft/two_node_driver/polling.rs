@@ -160,7 +160,7 @@ impl Inner {
         let contacts = [
             Some(Mono(self.two_node.last_response.load(Ordering::Relaxed))),
             self.acks.last_ack(peer),
-            peer_leads.then(|| Mono(self.leader_contact_ms.load(Ordering::Relaxed))),
+            peer_leads.then(|| self.leader_contact()),
         ];
         let last_contact = contacts
             .into_iter()
