@@ -2,7 +2,7 @@
 //! tree, so only the changed parts are inspected. The result does not depend on which command made
 //! a change.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cib::Cib;
 use crate::cib::status::attribute::FEATURE_SET;
@@ -144,16 +144,11 @@ pub(super) fn compare(before: &Cib, after: &Cib) -> Vec<CibChange> {
     if old.child("tickets") != new.child("tickets") {
         changes.push(CibChange::Tickets);
     }
-    let mut older = OldChildren::new(Some(old), "node_state");
-    for state in new.children().filter(|e| e.tag() == "node_state") {
-        let Some(id) = state.id() else { continue };
-        let old_element = older.find(state);
-        if old_element.is_some_and(|w| w.ptr_eq(state)) {
-            continue;
-        }
+    let states = ChangedChildren::find(Some(old), new, "node_state");
+    for (id, old_element, state) in states.changed {
         compare_node(id, old_element, state, &mut changes);
     }
-    for id in older.removed().filter_map(Element::id) {
+    for id in states.removed.into_iter().filter_map(Element::id) {
         changes.push(CibChange::HistoryGone {
             node: id.to_owned(),
         });
@@ -186,15 +181,11 @@ fn compare_node(
         }
         return;
     };
-    let mut older = OldChildren::new(old, "lrm_resource");
-    for rsc in new.children().filter(|e| e.tag() == "lrm_resource") {
-        let Some(name) = rsc.id() else { continue };
-        let old_element = older.find(rsc);
-        if !old_element.is_some_and(|w| w.ptr_eq(rsc)) {
-            compare_resource(id, name, old_element, rsc, changes);
-        }
+    let resources = ChangedChildren::find(old, new, "lrm_resource");
+    for (name, old_element, rsc) in resources.changed {
+        compare_resource(id, name, old_element, rsc, changes);
     }
-    for _ in older.removed().filter_map(Element::id) {
+    for _ in resources.removed {
         changes.push(CibChange::HistoryGone {
             node: id.to_owned(),
         });
@@ -208,9 +199,9 @@ fn compare_resource(
     new_element: &Element,
     changes: &mut Vec<CibChange>,
 ) {
-    let mut older = OldChildren::new(old_element, "lrm_rsc_op");
-    for op in new_element.children().filter(|e| e.tag() == "lrm_rsc_op") {
-        if op.id().is_none() || older.find(op).is_some_and(|w| w == op) {
+    let ops = ChangedChildren::find(old_element, new_element, "lrm_rsc_op");
+    for (_, old, op) in ops.changed {
+        if old == Some(op) {
             continue;
         }
         if let Some(entry) = OpHistoryEntry::read(rsc, op) {
@@ -225,10 +216,8 @@ fn compare_resource(
             }
         }
     }
-    for removed in older.removed() {
-        if removed.id().is_some()
-            && let Some(entry) = OpHistoryEntry::read(rsc, removed)
-        {
+    for removed in ops.removed {
+        if let Some(entry) = OpHistoryEntry::read(rsc, removed) {
             changes.push(CibChange::OpGone {
                 node: node.to_owned(),
                 entry,
@@ -237,45 +226,39 @@ fn compare_resource(
     }
 }
 
-/// Finds elements among the children of an element in the old CIB. Changes mostly preserve the
-/// order of children, so each search starts after the previous match. Finding one new result among
-/// a thousand resources then takes a thousand steps, not a million.
-struct OldChildren<'a> {
-    children: Vec<&'a Element>,
-    found: Vec<bool>,
-    next: usize,
+/// The children with one tag and an id that differ between two versions of an element.
+struct ChangedChildren<'a> {
+    /// Each new version, with its id and its old version.
+    changed: Vec<(&'a str, Option<&'a Element>, &'a Element)>,
+    removed: Vec<&'a Element>,
 }
 
-impl<'a> OldChildren<'a> {
-    fn new(parent: Option<&'a Element>, tag: &str) -> Self {
-        let children: Vec<&Element> = parent
-            .into_iter()
-            .flat_map(Element::children)
-            .filter(|e| e.tag() == tag)
-            .collect();
-        Self {
-            found: vec![false; children.len()],
-            children,
-            next: 0,
+impl<'a> ChangedChildren<'a> {
+    /// Changes mostly keep the order of children, and unchanged ones are the same in memory. Those
+    /// are skipped without being read.
+    fn find(old: Option<&'a Element>, new: &'a Element, tag: &str) -> Self {
+        let mut older = old.into_iter().flat_map(Element::children);
+        let (mut unmatched, mut newer) = (Vec::new(), Vec::new());
+        for child in new.children() {
+            match older.next() {
+                Some(old) if old.ptr_eq(child) => continue,
+                old => unmatched.extend(old),
+            }
+            newer.push(child);
         }
-    }
-
-    /// Returns the child in the old CIB that corresponds to `newer`.
-    fn find(&mut self, newer: &Element) -> Option<&'a Element> {
-        let id = newer.id();
-        let is_match = |e: &Element| e.ptr_eq(newer) || e.id() == id;
-        let at = (self.next..self.children.len())
-            .chain(0..self.next)
-            .find(|&at| is_match(self.children[at]))?;
-        self.found[at] = true;
-        self.next = at + 1;
-        Some(self.children[at])
-    }
-
-    /// Returns the children that are absent from the new CIB.
-    fn removed(&self) -> impl Iterator<Item = &'a Element> {
-        let all = self.children.iter().zip(&self.found);
-        all.filter(|(_, found)| !**found).map(|(e, _)| *e)
+        unmatched.extend(older);
+        unmatched.retain(|it| it.is(tag));
+        let mut by_id = BTreeMap::from_iter(unmatched.iter().map(|it| (it.id(), *it)));
+        let changed = newer.into_iter().filter(|it| it.is(tag)).filter_map(|new| {
+            let (id, old) = (new.id()?, by_id.remove(&new.id()));
+            (!old.is_some_and(|it| it.ptr_eq(new))).then_some((id, old, new))
+        });
+        let changed = changed.collect();
+        unmatched.retain(|it| it.id().is_some() && by_id.contains_key(&it.id()));
+        Self {
+            changed,
+            removed: unmatched,
+        }
     }
 }
 
@@ -324,11 +307,11 @@ mod tests {
             (&["d", "b", "a"], &["d", "b", "a"], &["c"]),
             (&[], &[], &["a", "b", "c", "d"]),
         ] {
-            let mut older = OldChildren::new(Some(&old), "lrm_resource");
             let new = list(new);
-            let found = new.children().filter_map(|e| older.find(e)).collect();
+            let children = ChangedChildren::find(Some(&old), &new, "lrm_resource");
+            let found = children.changed.iter().filter_map(|it| it.1).collect();
             assert_eq!(ids(found), matched);
-            assert_eq!(ids(older.removed().collect()), removed);
+            assert_eq!(ids(children.removed), removed);
         }
     }
 }

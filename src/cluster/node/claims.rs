@@ -214,8 +214,9 @@ fn top_level_resource<'a>(cib: &'a Cib, rsc: &RscId) -> Option<&'a Element> {
             _ => false,
         }
     }
-    let mut all = cib.section("resources")?.children();
-    all.find(|it| contains(it, rsc.base()))
+    let all = cib.section("resources")?;
+    (all.child_by_id("primitive", rsc.base()))
+        .or_else(|| all.children().find(|it| contains(it, rsc.base())))
 }
 
 fn is_single_instance(cib: &Cib, rsc: &RscId) -> bool {
