@@ -22,6 +22,8 @@ const BUILT_IN: [&str; 7] = [
     "standby",
     "terminate",
 ];
+/// How the attributes begin that only report a state, although their names begin with `#`.
+const STATUS_PREFIXES: [&str; 4] = [FEATURE_SET, "#lb-", "#director-", "#vrrp-"];
 /// The node attributes that belong to the resource whose id follows.
 const RESOURCE_PREFIXES: [&str; 3] = ["fail-count-", "last-failure-", "master-"];
 /// The XML attributes whose value is the name of a node attribute.
@@ -117,7 +119,8 @@ impl Readers {
             |it: &str| it == name || it.split_once('%').is_some_and(|it| name.starts_with(it.0));
         let references = self.references.iter().filter(|(it, _)| reads(it));
         let mut scopes = Vec::from_iter(references.map(|(_, scope)| scope.clone()));
-        if BUILT_IN.contains(&name) || name.starts_with('#') && name != FEATURE_SET {
+        let is_status = STATUS_PREFIXES.iter().any(|it| name.starts_with(it));
+        if BUILT_IN.contains(&name) || name.starts_with('#') && !is_status {
             scopes.push(Scope::Cluster);
         }
         if let Some(rest) = RESOURCE_PREFIXES
@@ -209,6 +212,7 @@ mod tests {
         );
         assert_eq!(it.of_attribute("lag"), []);
         assert_eq!(it.of_attribute(FEATURE_SET), []);
+        assert_eq!(it.of_attribute("#lb-web"), []);
         assert_eq!(it.of_attribute("ping"), resource("web"));
         assert_eq!(it.of_attribute("master-db:1"), resource("db"));
         assert_eq!(it.of_attribute("fail-count-db#start_0"), resource("db"));
