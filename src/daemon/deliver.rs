@@ -229,6 +229,7 @@ mod tests {
                 params: Vec::new(),
                 pending: executor::PendingWriteMode::Report,
                 shutdown_lock: None,
+                queue_limit: None,
             }))
         };
         assert_eq!(urgency("systemd", "start"), Urgency::Always);

@@ -15,7 +15,7 @@ use crate::node::reports::{ReportIncarnation, ReportQueue};
 use crate::node::stop_rules::StopRules;
 use crate::progress::{BacklogEntry, Urgency};
 use crate::raft::{ClientWrite, Raft};
-use crate::terms::{NodeId, NodeName, TransitionKey};
+use crate::terms::{NodeId, NodeName, TransitionKey, Verb};
 
 use super::deliver::{BACKLOG, CoordinatorNotifier, report_urgency};
 use super::supervisor::Supervisor;
@@ -44,6 +44,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 const BURST_WRITES: u32 = 8;
 const BURST_PAUSE: Duration = Duration::from_millis(500);
 const MAX_LINGER: Duration = Duration::from_millis(20);
+/// How long successful results wait for those of the executor's backlog.
+const MAX_BACKLOG_LINGER: Duration = Duration::from_millis(200);
 
 /// How long a migration waits for its target node to record a reset guarantee: that the node resets
 /// itself if it loses its lease. A healthy target records it within one daemon tick.
@@ -118,6 +120,14 @@ pub(super) enum WriteResult {
     Abandoned,
 }
 
+/// Whether these are all expected results of starts and monitors.
+fn are_successes(reports: &[Report]) -> bool {
+    reports.iter().all(|report| {
+        matches!(report, Report::Result(it)
+            if !it.failed() && matches!(it.op.task, Verb::Start | Verb::Monitor))
+    })
+}
+
 impl WriterTask {
     async fn write_all(
         self,
@@ -133,6 +143,7 @@ impl WriterTask {
                     return;
                 };
                 urgency = unwritten.urgency();
+                let mut may_wait = are_successes(&reports);
                 self.notify_executor(waiting.enqueue(generation, reports))
                     .await;
                 burst = if idle_since.elapsed() < BURST_PAUSE {
@@ -140,8 +151,19 @@ impl WriterTask {
                 } else {
                     0
                 };
+                let mut status = self.executor.watch();
+                let until = tokio::time::Instant::now() + MAX_BACKLOG_LINGER;
+                while may_wait
+                    && status.borrow().has_backlog
+                    && let Ok(Some((generation, reports, unwritten))) =
+                        tokio::time::timeout_at(until, inbox.recv()).await
+                {
+                    urgency = urgency.max(unwritten.urgency());
+                    may_wait = are_successes(&reports) && tokio::time::Instant::now() < until;
+                    self.notify_executor(waiting.enqueue(generation, reports))
+                        .await;
+                }
                 if burst == BURST_WRITES {
-                    let mut status = self.executor.watch();
                     let finished = status.wait_for(|it| it.running.is_empty());
                     drop(tokio::time::timeout(MAX_LINGER, finished).await);
                 }

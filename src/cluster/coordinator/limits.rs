@@ -10,6 +10,11 @@ use crate::terms::Verb;
 /// How many waves can use a node's default limit in full at the same time.
 const FULL_WAVES: usize = 4;
 
+/// The most actions of one wave that are queued on a node.
+const MAX_QUEUED: usize = 64;
+/// An agent that takes longer gains nothing from being queued, and would delay an abort.
+const QUICK_MS: u64 = 200;
+
 /// The work that one event has caused, identified by the first plan that contained it. Each wave has
 /// a node's default limit to itself, so slow actions do not keep a later recovery waiting.
 pub(super) type Wave = u64;
@@ -22,6 +27,8 @@ pub(super) struct ConcurrencyLimits {
     /// Total number of actions; 0 = no limit.
     pub(super) batch: usize,
     pub(super) per_node: NodeLimit,
+    /// Whether the default limit lets actions be queued on their nodes.
+    pub(super) may_queue: bool,
     /// Maximum number of migrations per node, counted on both source and target; `None` = no limit.
     pub(super) migrations: Option<usize>,
 }
@@ -35,6 +42,17 @@ pub(super) enum NodeLimit {
     Default(usize),
 }
 
+/// Which of a node's limits an action counts against.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lane {
+    Ordinary,
+    /// Its agent runs inside the daemon.
+    InProcess,
+    /// It waits for its turn on the node, so that the pending entries and results of many such
+    /// actions share a commit. That takes as many quick results of its agent as are queued.
+    Queued,
+}
+
 /// How an action counts against its node's limit.
 #[derive(Debug, Clone, Copy)]
 struct Slot {
@@ -42,6 +60,8 @@ struct Slot {
     node: usize,
     wave: usize,
     is_batched: bool,
+    /// Index into `Load::streaks`, if the action may be queued.
+    streak: Option<usize>,
 }
 
 /// The actions in flight in the cluster, indexed for the synapses of one graph. Thousands of them
@@ -52,8 +72,13 @@ pub(super) struct Load {
     slots: Vec<Option<Slot>>,
     /// The index into `counts` of each node, and of each wave on it.
     indexes: BTreeMap<String, BTreeMap<Option<Wave>, usize>>,
-    /// Ordinary actions, then batched ones.
-    counts: Vec<[usize; 2]>,
+    /// By lane.
+    counts: Vec<[usize; 3]>,
+    /// Whether each of these queues was at most half full. Refilling it after every result would
+    /// make the commits small again.
+    has_room: Vec<bool>,
+    /// The number of quick results in a row, for each wave, agent and task.
+    streaks: Vec<usize>,
     migrations: BTreeMap<String, usize>,
     total: usize,
 }
@@ -62,12 +87,17 @@ impl Load {
     /// Creates an empty load. `waves` has an entry for each synapse.
     pub(super) fn new(graph: &Graph, waves: &[Wave]) -> Self {
         let (mut indexes, mut counts) = (BTreeMap::<_, BTreeMap<_, _>>::new(), Vec::new());
+        let mut streaks = BTreeMap::new();
         let slots = graph.actions().zip(waves).map(|(action, wave)| {
             let node = limited_node(action).filter(|_| !monitors_connection(action))?;
             let of_node = indexes.entry(node.to_owned()).or_default();
+            let streak = queued_kind(action).map(|kind| {
+                let next = streaks.len();
+                *streaks.entry((*wave, kind)).or_insert(next)
+            });
             let [node, wave] = [None, Some(*wave)].map(|key| {
                 *of_node.entry(key).or_insert_with(|| {
-                    counts.push([0; 2]);
+                    counts.push([0; 3]);
                     counts.len() - 1
                 })
             });
@@ -75,19 +105,22 @@ impl Load {
                 node,
                 wave,
                 is_batched: is_batched(action),
+                streak,
             })
         });
         Self {
             slots: slots.collect(),
             indexes,
+            has_room: vec![true; counts.len()],
             counts,
+            streaks: vec![0; streaks.len()],
             migrations: BTreeMap::new(),
             total: 0,
         }
     }
 
     /// Counts an action of any transition that has begun (1) or ended (-1).
-    pub(super) fn count(&mut self, action: &Action, wave: Wave, change: isize) {
+    pub(super) fn count(&mut self, action: &Action, (wave, lane): (Wave, Lane), change: isize) {
         let add = |count: &mut usize| *count = count.saturating_add_signed(change);
         add(&mut self.total);
         for node in migration_nodes(action) {
@@ -95,15 +128,45 @@ impl Load {
         }
         if let Some(of_node) = limited_node(action).and_then(|it| self.indexes.get(it)) {
             for index in [None, Some(wave)].iter().filter_map(|it| of_node.get(it)) {
-                add(&mut self.counts[*index][usize::from(is_batched(action))]);
+                add(&mut self.counts[*index][lane as usize]);
             }
         }
     }
 
-    pub(super) fn clear(&mut self) {
-        self.counts.fill([0; 2]);
+    /// Replaces the counts with those of these actions.
+    pub(super) fn recount<'a>(&mut self, all: impl Iterator<Item = (&'a Action, (Wave, Lane))>) {
+        self.counts.fill([0; 3]);
         self.migrations.clear();
         self.total = 0;
+        all.for_each(|(action, share)| self.count(action, share, 1));
+        for (has_room, counts) in self.has_room.iter_mut().zip(&self.counts) {
+            *has_room = counts[Lane::Queued as usize] <= MAX_QUEUED / 2;
+        }
+    }
+
+    /// Takes the time for which the agent of this synapse has run.
+    pub(super) fn record_duration(&mut self, synapse: usize, ms: u64) {
+        if let Some(index) = self.slots[synapse].and_then(|it| it.streak) {
+            let streak = &mut self.streaks[index];
+            *streak = if ms < QUICK_MS { *streak + 1 } else { 0 };
+        }
+    }
+
+    /// Returns the lane in which the action of this synapse would begin.
+    pub(super) fn lane(&self, synapse: usize, limits: &ConcurrencyLimits) -> Lane {
+        match (self.slots[synapse], limits.per_node) {
+            (Some(slot), _) if slot.is_batched => Lane::InProcess,
+            (Some(slot), NodeLimit::Default(limit))
+                if limits.may_queue && self.queue_length(slot) > limit =>
+            {
+                Lane::Queued
+            }
+            _ => Lane::Ordinary,
+        }
+    }
+
+    fn queue_length(&self, slot: Slot) -> usize {
+        slot.streak.map_or(0, |it| self.streaks[it].min(MAX_QUEUED))
     }
 
     /// Whether the limits allow the action of this synapse to begin.
@@ -117,7 +180,8 @@ impl Load {
         if limits.exempts_stops && matches!(action.task, Task::Resource(Stop | Demote | Notify)) {
             return true;
         }
-        if self.slots[synapse].is_some_and(|slot| self.is_full(slot, limits.per_node)) {
+        let is_full = |slot| self.is_full(slot, self.lane(synapse, limits), limits.per_node);
+        if self.slots[synapse].is_some_and(is_full) {
             return false;
         }
         let may_migrate = |limit| {
@@ -130,16 +194,31 @@ impl Load {
             || monitors_connection(action)
     }
 
-    fn is_full(&self, slot: Slot, limit: NodeLimit) -> bool {
-        let [ordinary, batched] = self.counts[slot.node];
-        match limit {
-            NodeLimit::Configured(limit) => ordinary + batched >= limit,
-            NodeLimit::Default(_) if slot.is_batched => batched >= InProcessKind::BATCH_SIZE,
-            NodeLimit::Default(limit) => {
-                self.counts[slot.wave][0] >= limit || ordinary >= limit.saturating_mul(FULL_WAVES)
+    fn is_full(&self, slot: Slot, lane: Lane, limit: NodeLimit) -> bool {
+        let [on_node, in_wave] = [slot.node, slot.wave].map(|it| self.counts[it][lane as usize]);
+        match (limit, lane) {
+            (NodeLimit::Configured(limit), _) => {
+                self.counts[slot.node].iter().sum::<usize>() >= limit
+            }
+            (NodeLimit::Default(_), Lane::InProcess) => on_node >= InProcessKind::BATCH_SIZE,
+            (NodeLimit::Default(_), Lane::Queued) => {
+                in_wave >= self.queue_length(slot) || !self.has_room[slot.wave]
+            }
+            (NodeLimit::Default(limit), Lane::Ordinary) => {
+                in_wave >= limit || on_node >= limit.saturating_mul(FULL_WAVES)
             }
         }
     }
+}
+
+/// Returns the agent of a start or monitor that a member may queue, and whether it is a start.
+fn queued_kind(action: &Action) -> Option<(&str, Option<&str>, &str, bool)> {
+    let rsc = action.rsc.as_deref().filter(|it| &*it.class != "stonith")?;
+    let is_start = action.task == Verb::Start;
+    let is_eligible = (is_start || action.task == Verb::Monitor)
+        && action.router.is_none()
+        && &*rsc.kind != "remote";
+    is_eligible.then(|| (&*rsc.class, rsc.provider.as_deref(), &*rsc.kind, is_start))
 }
 
 /// Whether an action is the recurring monitor of a connection to a remote node. Only that monitor

@@ -160,6 +160,8 @@ pub struct ActionCommand {
     pub action: Action,
     /// How long the executor may take, in milliseconds.
     pub timeout_ms: u64,
+    /// Set if the action waits on its node until fewer than this many such actions run there.
+    pub queue_limit: Option<usize>,
 }
 
 /// A node-level request that does not run a resource agent.

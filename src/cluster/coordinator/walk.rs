@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::limits::{ConcurrencyLimits, Load, Wave, is_batched};
+use super::limits::{ConcurrencyLimits, Lane, Load, Wave, is_batched};
 use crate::clock::Mono;
 use crate::graph::{Action, ActionId, ActionKind, Graph, Synapse, Task};
 use crate::seeded::{Bug, seeded};
@@ -42,7 +42,7 @@ pub(super) struct GraphExecution {
     /// Ready synapses in dispatch order, which is independent of the order of results.
     ready: BTreeSet<DispatchOrder>,
     /// Per synapse.
-    waves: Vec<Wave>,
+    shares: Vec<(Wave, Lane)>,
     load: Load,
 }
 
@@ -96,7 +96,7 @@ impl GraphExecution {
         let waves: Vec<Wave> = graph.actions().map(wave_of).collect();
         Self {
             load: Load::new(&graph, &waves),
-            waves,
+            shares: waves.into_iter().map(|it| (it, Lane::Ordinary)).collect(),
             graph,
             states,
             in_flight: BTreeMap::new(),
@@ -132,15 +132,26 @@ impl GraphExecution {
 
     /// Counts the actions of the other running transitions against the limits.
     pub(super) fn share_limits<'a>(&mut self, others: impl Iterator<Item = &'a Self>) {
-        self.load.clear();
-        for &i in self.in_flight.keys() {
-            (self.load).count(&self.graph.synapses[i].action, self.waves[i], 1);
-        }
+        let own = self.in_flight.keys();
+        let mut all =
+            Vec::from_iter(own.map(|&i| (&self.graph.synapses[i].action, self.shares[i])));
         for other in others {
-            for &i in other.in_flight.keys() {
-                (self.load).count(&other.graph.synapses[i].action, other.waves[i], 1);
-            }
+            let theirs = other.in_flight.keys();
+            all.extend(theirs.map(|&i| (&other.graph.synapses[i].action, other.shares[i])));
         }
+        self.load.recount(all.into_iter());
+    }
+
+    /// Takes the time for which an action's agent has run.
+    pub(super) fn record_duration(&mut self, id: ActionId, ms: u64) {
+        if let Some(&i) = self.by_action.get(&id) {
+            self.load.record_duration(i, ms);
+        }
+    }
+
+    /// Whether an action that has begun waits for its turn on its node.
+    pub(super) fn is_queued(&self, id: ActionId) -> bool {
+        (self.by_action.get(&id)).is_some_and(|&i| self.shares[i].1 == Lane::Queued)
     }
 
     /// Starts and returns the next ready action that fits within the limits, has at least priority
@@ -165,7 +176,9 @@ impl GraphExecution {
         self.ready.remove(&candidate);
         let action = self.graph.synapses[candidate.synapse].action.clone();
         self.in_flight.insert(candidate.synapse, deadline(&action));
-        self.load.count(&action, self.waves[candidate.synapse], 1);
+        let share = &mut self.shares[candidate.synapse];
+        share.1 = self.load.lane(candidate.synapse, limits);
+        self.load.count(&action, *share, 1);
         Some(action)
     }
 
@@ -327,7 +340,7 @@ impl GraphExecution {
     fn close_synapse(&mut self, i: usize, to: SynapseState) {
         self.ready.remove(&DispatchOrder::new(&self.graph, i));
         if self.in_flight.remove(&i).is_some() {
-            (self.load).count(&self.graph.synapses[i].action, self.waves[i], -1);
+            (self.load).count(&self.graph.synapses[i].action, self.shares[i], -1);
         }
         self.states[i] = to;
     }
@@ -459,6 +472,7 @@ mod tests {
             }
             let limits = ConcurrencyLimits {
                 exempts_stops: false,
+                may_queue: true,
                 batch: 0,
                 per_node,
                 migrations: None,
@@ -471,11 +485,43 @@ mod tests {
         }
     }
 
+    #[test]
+    fn only_agents_that_have_been_quick_are_queued_on_their_node() {
+        let keys: Vec<String> = (0..300).map(|n| format!("r{n}_start n1")).collect();
+        let rounds = |per_node, durations_ms: &[u64]| {
+            let mut execution = walk(&keys.iter().map(String::as_str).collect::<Vec<_>>());
+            let limits = ConcurrencyLimits {
+                exempts_stops: false,
+                may_queue: true,
+                batch: 0,
+                per_node,
+                migrations: None,
+            };
+            Vec::from_iter(durations_ms.iter().map(|ms| {
+                execution.share_limits(std::iter::empty());
+                let count = start_ready_actions(&mut execution, limits).len();
+                for id in Vec::from_iter(execution.in_flight().map(|it| it.id)) {
+                    execution.record_duration(id, *ms);
+                    execution.confirm(id);
+                }
+                count
+            }))
+        };
+        let quick_then_slow = [5, 5, 5, 5, 5, 5, 900, 5];
+        assert_eq!(
+            rounds(NodeLimit::Default(4), &quick_then_slow),
+            [4, 4, 8, 16, 32, 64, 64, 4]
+        );
+        assert_eq!(rounds(NodeLimit::Default(4), &[900; 4]), [4; 4]);
+        assert_eq!(rounds(NodeLimit::Configured(4), &[5; 4]), [4; 4]);
+    }
+
     // rules/cluster §10.1
     #[test]
     fn only_post_notifications_follow_a_failed_action() {
         let limits = ConcurrencyLimits {
             exempts_stops: false,
+            may_queue: true,
             batch: 0,
             per_node: NodeLimit::Default(10),
             migrations: None,
@@ -518,6 +564,7 @@ mod tests {
     fn completed_starts_of_a_cloned_group_are_notified_after_an_abort() {
         let limits = ConcurrencyLimits {
             exempts_stops: false,
+            may_queue: true,
             batch: 0,
             per_node: NodeLimit::Default(10),
             migrations: None,
@@ -550,6 +597,7 @@ mod tests {
     fn in_flight_actions_respect_limits() {
         let none = ConcurrencyLimits {
             exempts_stops: false,
+            may_queue: true,
             batch: 0,
             per_node: NodeLimit::Default(10),
             migrations: None,

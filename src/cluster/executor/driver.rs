@@ -114,6 +114,8 @@ pub struct ExecutorStatus {
     pub active: Vec<RscId>,
     /// Whether any operation is running or queued.
     pub busy: bool,
+    /// Whether quick operations wait for their turn, so that more results will soon follow.
+    pub has_backlog: bool,
 }
 
 /// Handle to a running executor, which exits when all handles are dropped.
@@ -500,8 +502,11 @@ impl ExecutorDriver {
             if !has_same_active {
                 status.active = self.machine.active();
             }
-            let is_same = has_same_active && status.running == running && status.busy == busy;
-            (status.running, status.busy) = (running, busy);
+            let flags = (busy, self.machine.has_backlog);
+            let is_same = has_same_active
+                && status.running == running
+                && (status.busy, status.has_backlog) == flags;
+            (status.running, (status.busy, status.has_backlog)) = (running, flags);
             !is_same
         });
     }

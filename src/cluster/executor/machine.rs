@@ -68,6 +68,8 @@ pub struct Machine {
     limit: usize,
     /// When a slot may become free for an operation that waits for one.
     slot_due: Option<Mono>,
+    /// Whether an operation with a `queue_limit` waits for its turn.
+    pub(super) has_backlog: bool,
     newest: Term,
     leaving: bool,
     next_call: i64,
@@ -113,6 +115,7 @@ impl Machine {
         Self {
             limit: limit.max(1),
             slot_due: None,
+            has_backlog: false,
             newest: Term(0),
             leaving: false,
             next_call: first_call,
@@ -608,6 +611,7 @@ impl Machine {
             params: params.cloned().collect(),
             pending: PendingWriteMode::None,
             shutdown_lock: None,
+            queue_limit: None,
             ..template.clone()
         };
         self.accept(now, command, effects);

@@ -81,6 +81,9 @@ pub struct OperationCommand {
     pub pending: PendingWriteMode,
     /// For a stop during node shutdown: the time at which the resource was locked to this node.
     pub shutdown_lock: Option<i64>,
+    /// Set if the operation waits on its node until fewer than this many such operations run there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue_limit: Option<usize>,
 }
 
 /// Omits parameter values, which may be passwords.
@@ -139,6 +142,7 @@ impl OperationCommand {
             params,
             pending,
             shutdown_lock: action.shutdown_lock,
+            queue_limit: None,
         })
     }
 
@@ -475,4 +479,7 @@ pub enum CommandRejection {
     /// The node lost contact with the cluster before the operation started.
     #[error("the node lost contact with the cluster before the action started")]
     CutOff,
+    /// The operations that were queued before it are slower than their coordinator expected.
+    #[error("the action was queued behind slow ones, and is left to the next plan")]
+    QueuedTooLong,
 }

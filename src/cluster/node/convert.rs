@@ -171,13 +171,16 @@ pub(crate) fn executor_command(
         Task::Resource(Verb::Monitor | Verb::Notify) => PendingWriteMode::None,
         _ => PendingWriteMode::Report,
     };
-    executor::OperationCommand::from_action(
+    let command = executor::OperationCommand::from_action(
         action_command.term,
         action_command.key.clone(),
         action,
         pending,
-    )
-    .map(executor::Command::Execute)
+    );
+    let queue_limit = action_command.queue_limit;
+    command
+        .map(|it| executor::OperationCommand { queue_limit, ..it })
+        .map(executor::Command::Execute)
 }
 
 #[cfg(test)]

@@ -161,6 +161,8 @@ impl CoordinatorMachine {
                 key,
                 action,
                 timeout_ms,
+                queue_limit: (self.execution(at).is_queued(at.id))
+                    .then_some(self.settings.actions_per_node.max(1)),
             }),
         ));
     }

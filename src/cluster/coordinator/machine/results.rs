@@ -173,6 +173,8 @@ impl CoordinatorMachine {
                     self.transition_mut(at).execution.fail_and_notify(at.id);
                     self.abort_within(&scope, abort, &operation, effects);
                 } else {
+                    let ms = entry.exec_ms.unwrap_or(u64::MAX);
+                    self.transition_mut(at).execution.record_duration(at.id, ms);
                     self.confirm(at);
                 }
             }

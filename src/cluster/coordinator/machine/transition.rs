@@ -24,6 +24,9 @@ use crate::xml::Element;
 /// two plans, and the second must not wait for the whole first transition.
 const FOLLOW_UP_MS: u64 = 1_000;
 
+/// The least `cluster-delay` that covers an action's wait for its turn on its node.
+const MIN_QUEUEING_DELAY_MS: u64 = 10_000;
+
 #[derive(Debug)]
 pub(super) struct Transition {
     began: Mono,
@@ -260,6 +263,7 @@ impl CoordinatorMachine {
             // The stop budgets of a node without quorum assume that independent resources stop in
             // parallel.
             exempts_stops: self.is_alone(),
+            may_queue: !self.is_alone() && graph.cluster_delay.ms >= MIN_QUEUEING_DELAY_MS,
             batch: usize::try_from(graph.batch_limit).unwrap_or(0),
             per_node: match usize::try_from(self.options().integer("node-action-limit")) {
                 Ok(0) | Err(_) => NodeLimit::Default(self.settings.actions_per_node.max(1)),

@@ -112,6 +112,7 @@ impl Fixture {
             params: params.map(|(name, value)| (name.to_owned(), value)).into(),
             pending: PendingWriteMode::Written,
             shutdown_lock: None,
+            queue_limit: None,
         };
         self.handle
             .send(Event::Command(Box::new(Command::Execute(command))))

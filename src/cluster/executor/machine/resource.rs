@@ -36,6 +36,8 @@ pub(super) struct QueuedOp {
     pub(super) is_repeat: bool,
     /// Whether an event has brought that run forward.
     pub(super) is_early: bool,
+    /// Since when only its `queue_limit` holds it back.
+    pub(super) waiting_since: Option<Mono>,
     /// The command's agent and parameters, while a probe runs with inherited ones.
     pub(super) configured: Option<(crate::terms::AgentName, Vec<(String, String)>)>,
 }
@@ -91,6 +93,7 @@ impl QueuedOp {
             delay_elapsed: false,
             is_repeat: false,
             is_early: false,
+            waiting_since: None,
             configured: None,
         }
     }
@@ -290,6 +293,15 @@ impl Resource {
             Some(by.clone()),
         ));
         Some(())
+    }
+
+    /// Rejects the next operation, which has waited too long for its turn.
+    pub(super) fn give_back_next(&mut self, effects: &mut Vec<Effect>) {
+        if let Some(QueuedOp { command, .. }) = self.queue.pop_front() {
+            self.recurring.remove(&command.op);
+            effects.push(withdrawal_report(command.op.clone(), command.key.clone()));
+            effects.push(rejection_report(&command, CommandRejection::QueuedTooLong));
+        }
     }
 
     pub(super) fn start_next(&mut self, now: Mono, run: RunId, effects: &mut Vec<Effect>) {

@@ -6,14 +6,20 @@ use super::*;
 /// A monitor that takes longer is waiting for something, and gives up its slot.
 const MONITOR_SLOT_MS: u64 = 5_000;
 
+/// An operation with a `queue_limit` that has waited this long is given back, so that its
+/// coordinator neither times it out nor has to wait for it after an abort.
+pub(super) const MAX_QUEUE_WAIT_MS: u64 = 5_000;
+
 /// The operations that share a limit.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Pool {
     /// Commands, and monitors that an event has brought forward.
     Urgent,
     Repeated,
     /// Agents that run inside the daemon.
     InProcess,
+    /// Commands with a `queue_limit`.
+    Queued,
 }
 
 impl Pool {
@@ -23,6 +29,8 @@ impl Pool {
             Self::InProcess
         } else if op.is_repeat && !op.is_early {
             Self::Repeated
+        } else if !op.is_repeat && op.command.queue_limit.is_some() {
+            Self::Queued
         } else {
             Self::Urgent
         }
@@ -31,7 +39,7 @@ impl Pool {
 
 impl Machine {
     pub(super) fn start_ready_operations(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let mut free = [self.limit, self.limit, InProcessKind::BATCH_SIZE];
+        let mut used = [0; 4];
         let mut next_release = now.mono.plus(MONITOR_SLOT_MS);
         for running in self
             .resources
@@ -46,10 +54,9 @@ impl Machine {
                 }
                 next_release = next_release.min(release);
             }
-            let free = &mut free[Pool::of(&running.op) as usize];
-            *free = free.saturating_sub(1);
+            used[Pool::of(&running.op) as usize] += 1;
         }
-        self.slot_due = None;
+        (self.slot_due, self.has_backlog) = (None, false);
         for id in self.ready_resources(now, effects) {
             let run = RunId(self.next_run);
             let rsc = self.resources.get_mut(&id).expect("ready resources exist");
@@ -57,8 +64,22 @@ impl Machine {
                 .queue
                 .front_mut()
                 .expect("ready resources have an operation");
-            let free = &mut free[Pool::of(op) as usize];
-            if *free == 0 && op.command.op.task != Verb::Stop {
+            let pool = Pool::of(op);
+            let limit = match pool {
+                Pool::Urgent | Pool::Repeated => self.limit,
+                Pool::InProcess => InProcessKind::BATCH_SIZE,
+                Pool::Queued => op.command.queue_limit.unwrap_or(1).max(1),
+            };
+            if used[pool as usize] >= limit && op.command.op.task != Verb::Stop {
+                if pool == Pool::Queued {
+                    let until = (op.waiting_since.get_or_insert(now.mono)).plus(MAX_QUEUE_WAIT_MS);
+                    // An operation behind it on the same resource is examined in the next step.
+                    next_release = next_release.min(until.max(now.mono));
+                    match until <= now.mono {
+                        true => rsc.give_back_next(effects),
+                        false => self.has_backlog = true,
+                    }
+                }
                 self.slot_due = Some(next_release);
                 continue;
             }
@@ -67,7 +88,7 @@ impl Machine {
                 "one operation at a time per resource"
             );
             self.next_run += 1;
-            *free = free.saturating_sub(1);
+            used[pool as usize] += 1;
             self.journal.begin(now.mono, &op.command);
             self.inherited.prepare(op);
             rsc.start_next(now.mono, run, effects);

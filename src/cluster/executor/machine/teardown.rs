@@ -22,6 +22,7 @@ impl OperationCommand {
             ],
             pending: PendingWriteMode::None,
             shutdown_lock: None,
+            queue_limit: None,
         }
     }
 

@@ -9,6 +9,7 @@ mod inherited;
 mod interrupted;
 mod known_results;
 mod monitors;
+mod queued;
 mod random;
 mod suspension;
 mod teardown;
@@ -126,6 +127,7 @@ impl Harness {
             params: all,
             pending: PendingWriteMode::Written,
             shutdown_lock: None,
+            queue_limit: None,
         })))
     }
 
