@@ -31,6 +31,8 @@ use super::failure::Failure;
 
 #[doc(hidden)]
 pub mod reloads;
+#[doc(hidden)]
+pub mod reread;
 
 /// Waits up to the given time, and returns whether the CIB may have changed since the subscription.
 #[doc(hidden)]
@@ -485,6 +487,9 @@ pub fn connect_read_only(socket: PathBuf, credential: UserCredential) -> Box<dyn
 /// Response timeout; long enough for manual fencing.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// A daemon that does not know a call rejects it, with a code that depends on the user.
+const UNKNOWN_CALL: [CrmExit; 2] = [CrmExit::USAGE, CrmExit::INSUFFICIENT_PRIV];
+
 /// A daemon reached through its socket.
 #[derive(Debug)]
 struct DaemonAccess {
@@ -497,6 +502,8 @@ struct DaemonAccess {
     is_read_only: bool,
     /// Response timeout set by the caller. Overrides [`RESPONSE_TIMEOUT`].
     timeout: Option<Duration>,
+    /// The CIB that was read last, and the id by which the daemon knows it.
+    copy: Option<(Uuid, Cib)>,
 }
 
 impl DaemonAccess {
@@ -509,6 +516,7 @@ impl DaemonAccess {
             credential: None,
             is_read_only: false,
             timeout: None,
+            copy: None,
         }
     }
 
@@ -561,6 +569,24 @@ impl DaemonAccess {
         }
     }
 
+    fn next_read(&self) -> reread::Reread {
+        reread::Reread {
+            known: self.copy.as_ref().map(|it| it.0),
+            next: Uuid::new_v4(),
+        }
+    }
+
+    /// Takes the response to the read with the id `next`.
+    fn finish_read(&mut self, next: Uuid, response: Result<Cib, Failure>) -> Result<Cib, Failure> {
+        let known = self.copy.take().map(|it| it.1);
+        let read = match response {
+            Err(failure) if UNKNOWN_CALL.contains(&failure.exit) => None,
+            response => reread::resolve(known.as_ref(), response?.into_root()),
+        };
+        self.copy = read.clone().map(|cib| (next, cib));
+        read.map_or_else(|| parse_cib_response(self.call(query_request())?), Ok)
+    }
+
     fn with_origin(&self, command: Command) -> Command {
         let mut command = command.at(clock::wall_s());
         if self.credential.is_some() {
@@ -581,7 +607,7 @@ fn query_request() -> AdminRequest {
     }
 }
 
-/// Parses the CIB in a daemon response.
+/// Parses the document in a daemon response.
 fn parse_cib_response(response: AdminResponse) -> Result<Cib, Failure> {
     match response {
         AdminResponse::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|error| {
@@ -602,7 +628,9 @@ impl Access for DaemonAccess {
 
     fn cib(&mut self) -> Result<Cib, Failure> {
         loop {
-            let cib = parse_cib_response(self.call(query_request())?)?;
+            let read = self.next_read();
+            let response = self.call(read.request()).and_then(parse_cib_response);
+            let cib = self.finish_read(read.next, response)?;
             if !reloads::pause_if_unprobed(&cib) {
                 return Ok(cib);
             }
@@ -610,8 +638,6 @@ impl Access for DaemonAccess {
     }
 
     fn excerpt(&mut self, excerpt: &Excerpt) -> Result<Cib, Failure> {
-        // A daemon that does not know the call rejects it, with a code that depends on the user.
-        const UNKNOWN_CALL: [CrmExit; 2] = [CrmExit::USAGE, CrmExit::INSUFFICIENT_PRIV];
         loop {
             let cib = match self.call(rpc::excerpt_request(excerpt)) {
                 Err(failure) if UNKNOWN_CALL.contains(&failure.exit) => return self.cib(),
@@ -631,8 +657,9 @@ impl Access for DaemonAccess {
     }
 
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
+        let read = self.next_read();
         let requests =
-            [query_request(), AdminRequest::Status].map(|request| self.with_impersonation(request));
+            [read.request(), AdminRequest::Status].map(|request| self.with_impersonation(request));
         let limit = self.timeout.unwrap_or(RESPONSE_TIMEOUT);
         let responses = rpc::call_all_blocking(&self.socket, &requests, limit)
             .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
@@ -644,7 +671,7 @@ impl Access for DaemonAccess {
             // CIB alone is still useful.
             _ => None,
         };
-        let cib = parse_cib_response(cib)?;
+        let cib = self.finish_read(read.next, parse_cib_response(cib))?;
         match reloads::pause_if_unprobed(&cib) {
             true => Ok((self.cib()?, status)),
             false => Ok((cib, status)),

@@ -51,6 +51,8 @@ pub(super) struct SharedState {
     pub(super) heard: std::sync::Mutex<std::collections::BTreeMap<NodeId, crate::clock::Mono>>,
     /// Indexes of the CIB from which the last excerpt was cut.
     pub(super) excerpts: std::sync::Mutex<crate::cib::ExcerptCache>,
+    /// The CIBs that clients have just read, by their ids, oldest first.
+    pub(super) copies: std::sync::Mutex<Vec<(uuid::Uuid, crate::xml::Element)>>,
     /// The watchdog of this node, if it has one.
     pub(super) watchdog: std::sync::Mutex<Option<guard::WatchdogStatus>>,
     /// The IP addresses that the gate keeps silent, and since when.

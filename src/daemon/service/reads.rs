@@ -1,11 +1,30 @@
 //! Reads of the CIB: excerpts, and queries that no leader can confirm.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use systole_admin::access::reread::{self, Reread};
+
 use super::Service;
 use crate::cib::{self, Cib, Command, Excerpt, Origin};
 use crate::outcome::Failure;
 use crate::rpc::{self, AdminResponse, Caller};
 use crate::terms::CrmExit;
+use crate::xml::Element;
 use crate::{coordinator, xml::write::compact};
+
+/// How many CIBs that clients have read are remembered, and for how long. They share their
+/// unchanged parts.
+const MAX_COPIES: usize = 8;
+const COPY_LIFETIME: Duration = Duration::from_secs(10);
+
+/// What an excerpt call asks for.
+#[derive(serde::Deserialize)]
+#[serde(untagged)]
+enum Part {
+    Excerpt(Excerpt),
+    Changes(Reread),
+}
 
 impl Service {
     /// Returns the CIB that clients read while there is no leader.
@@ -39,8 +58,7 @@ impl Service {
         caller: &Caller,
         body: serde_json::Value,
     ) -> Result<AdminResponse, Failure> {
-        let excerpt: Excerpt =
-            serde_json::from_value(body).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
+        let part = serde_json::from_value(body).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
         let cib = tokio::select! {
             biased;
             () = self.await_leader_loss() => self.unconfirmed_cib(),
@@ -51,10 +69,39 @@ impl Service {
         };
         let mut origin = Origin::default();
         caller.set_origin(&mut origin, &cib);
-        let mut cache = self.shared.excerpts.lock().expect("lock is not poisoned");
-        match excerpt.read(&cib, &origin, &mut cache) {
-            Ok(root) => Ok(AdminResponse::Xml(compact(&root))),
-            Err(e) => Err((e.exit(), e.to_string())),
-        }
+        let root = match part {
+            Part::Excerpt(excerpt) => {
+                let mut cache = self.shared.excerpts.lock().expect("lock is not poisoned");
+                excerpt.read(&cib, &origin, &mut cache)
+            }
+            Part::Changes(read) => {
+                let query = Command::new(cib::Op::Query, cib::Target::Whole, None).from(origin);
+                let visible = cib::query(&cib, &query);
+                visible
+                    .map(|it| self.changes_since(read, it.unwrap_or_else(|| Element::new("cib"))))
+            }
+        };
+        let root = root.map_err(|e| (e.exit(), e.to_string()))?;
+        Ok(AdminResponse::Xml(compact(&root)))
+    }
+
+    /// Returns the response to a read, and remembers what the client has then.
+    fn changes_since(&self, read: Reread, current: Element) -> Element {
+        let known = {
+            let mut copies = self.shared.copies.lock().expect("lock is not poisoned");
+            let known = copies.extract_if(.., |it| Some(it.0) == read.known).last();
+            if copies.len() == MAX_COPIES {
+                copies.remove(0);
+            }
+            copies.push((read.next, current.clone()));
+            known
+        };
+        let shared = Arc::clone(&self.shared);
+        tokio::spawn(async move {
+            tokio::time::sleep(COPY_LIFETIME).await;
+            let mut copies = shared.copies.lock().expect("lock is not poisoned");
+            copies.retain(|it| it.0 != read.next);
+        });
+        reread::response(known.as_ref().map(|it| &it.1), &current)
     }
 }
