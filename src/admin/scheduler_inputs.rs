@@ -119,7 +119,7 @@ pub fn pack(
 ) -> std::io::Result<Vec<u8>> {
     let mut cib = cib.clone();
     cib.set("execution-date", &now_s.to_string());
-    let mut out = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::default());
+    let mut out = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::fast());
     out.write_all(format!("{COMPLETE_INPUT_MARKER}{transition} -->\n").as_bytes())?;
     if let Some(summary) = summary {
         // A comment cannot contain two hyphens in a row, and JSON has them only in strings.

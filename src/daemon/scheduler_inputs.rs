@@ -22,6 +22,8 @@ use systole_admin::scheduler_inputs::{self, InputName, Series};
 
 /// Queue capacity. Newer inputs are dropped when the queue is full.
 const QUEUE_CAPACITY: usize = 8;
+/// Leaves the thread a tenth of a busy core.
+const NICENESS: i32 = 10;
 
 /// One run of the policy engine.
 pub(super) struct SchedulerRun {
@@ -61,6 +63,8 @@ impl InputArchiver {
         std::thread::Builder::new()
             .name("inputs".into())
             .spawn(move || {
+                // On Linux, this applies to the thread alone. Recoveries must not compete with it.
+                let _ = rustix::process::nice(NICENESS);
                 let mut last_logged = None;
                 while let Ok(scheduler_run) = receiver.recv() {
                     let number = scheduler_run.transition;
