@@ -158,18 +158,17 @@ pub fn simulate(
         true => Some(cluster_status(access)?),
         false => None,
     };
-    let mut drill = forecast::Drill::new(cib.root(), &clock::input_at(clock::wall_s()));
     let votes = VoterAvailability::from_status(cluster.as_ref(), facts);
-    failures(facts, &votes, scenario)?
-        .iter()
-        .map(|failure| {
-            let waits = takeover::takeover_delays(cib, facts, cluster.as_ref(), &failure.nodes);
-            drill
-                .simulate(failure)
-                .map(|it| DrillResult { waits, ..it })
+    let failures = failures(facts, &votes, scenario)?;
+    forecast::Drill::simulate_each(cib.root(), &clock::input_at(clock::wall_s()), &failures)
+        .into_iter()
+        .map(|result| {
+            let it = result?;
+            let waits = takeover::takeover_delays(cib, facts, cluster.as_ref(), &it.failure.nodes);
+            Ok(DrillResult { waits, ..it })
         })
         .collect::<Result<_, _>>()
-        .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))
+        .map_err(|error: crate::simulate::Error| Failure::new(CrmExit::SOFTWARE, error.to_string()))
 }
 
 /// Resolves a scenario to the sets of nodes that fail together.

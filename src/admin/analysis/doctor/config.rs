@@ -429,24 +429,26 @@ fn check_single_node_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
     if all.len() < 2 {
         return Vec::new();
     }
-    let mut drill = forecast::Drill::new(input.cib.root(), &crate::clock::input_at(input.now_s));
-    let mut found = Vec::new();
-    for node in all {
-        if facts
-            .node_by_name(&node)
-            .is_some_and(|it| !facts.nodes[it].online)
-        {
-            continue;
+    let is_online = |node: &String| {
+        facts
+            .node_by_name(node)
+            .is_none_or(|it| facts.nodes[it].online)
+    };
+    let failures = Vec::from_iter(all.into_iter().filter(is_online).map(|name| {
+        let nodes = vec![name.clone()];
+        forecast::FailureScenario {
+            quorate: votes.quorate_without(&nodes),
+            name,
+            nodes,
         }
-        let lost = vec![node.clone()];
-        let failure = forecast::FailureScenario {
-            quorate: votes.quorate_without(&lost),
-            name: node.clone(),
-            nodes: lost,
-        };
-        let Ok(result) = drill.simulate(&failure) else {
-            continue;
-        };
+    }));
+    let at = crate::clock::input_at(input.now_s);
+    let mut found = Vec::new();
+    for result in forecast::Drill::simulate_each(input.cib.root(), &at, &failures)
+        .iter()
+        .flatten()
+    {
+        let node = &result.failure.name;
         let (lost, causes): (Vec<_>, Vec<_>) = result.losses().unzip();
         if let Some(cause) = causes.first() {
             found.push(Finding {

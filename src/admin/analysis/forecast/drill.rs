@@ -25,6 +25,13 @@ use crate::{
     xml::Element,
 };
 
+/// The number of top-level resources from which threads pay.
+const MIN_PARALLEL_RESOURCES: usize = 50;
+/// Each thread needs the memory of a whole simulation.
+const MAX_THREADS: usize = 4;
+/// The policy engine recurses along colocation chains.
+const STACK_BYTES: usize = 16 << 20;
+
 /// A failure scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailureScenario {
@@ -153,6 +160,36 @@ fn unexplained(input: &Input) -> Input {
 }
 
 impl<'a> Drill<'a> {
+    /// Simulates each of these failures. A large cluster's are spread over several threads.
+    pub fn simulate_each(
+        cib: &Element,
+        input: &Input,
+        failures: &[FailureScenario],
+    ) -> Vec<Result<DrillResult, simulate::Error>> {
+        let run = |part: &[FailureScenario]| {
+            let mut drill = Drill::new(cib, input);
+            Vec::from_iter(part.iter().map(|it| drill.simulate(it)))
+        };
+        let resources = cib.descend(&["configuration", "resources"]);
+        if resources.is_none_or(|it| it.nodes().len() < MIN_PARALLEL_RESOURCES) {
+            return run(failures);
+        }
+        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        let parts = failures.chunks(failures.len().div_ceil(threads.min(MAX_THREADS)).max(1));
+        std::thread::scope(|scope| {
+            let spawn = |part| {
+                let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+                (part, thread.spawn_scoped(scope, move || run(part)))
+            };
+            let results = Vec::from_iter(parts.map(spawn)).into_iter();
+            let results = results.flat_map(|(part, thread)| match thread {
+                Ok(thread) => (thread.join()).unwrap_or_else(|it| std::panic::resume_unwind(it)),
+                Err(_) => run(part),
+            });
+            results.collect()
+        })
+    }
+
     /// Reads the state before any failure.
     pub fn new(cib: &'a Element, input: &Input) -> Self {
         let mut cache = SchedulerCache::default();

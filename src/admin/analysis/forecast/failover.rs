@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::converge::SimulationRun;
 use super::latent_faults::fencing_obstacle;
-use super::{ChangeWarning, Drill, DrillResult, is_affordable, single_node_scenarios};
+use super::{ChangeWarning, Drill, is_affordable, single_node_scenarios};
 use crate::{analysis::quorum::VoterAvailability, policy::Input, show::fence_devices};
 
 /// Returns a warning for each running resource that survives any node's loss only without the change.
@@ -43,13 +43,16 @@ pub(super) fn lost_failovers(
 /// Returns the resources that some node's loss leaves down, each with such a node and the reason.
 fn losses(run: &SimulationRun, input: &Input) -> BTreeMap<String, (String, String)> {
     let facts = &run.last.facts;
-    let (mut drill, mut found) = (Drill::new(&run.cib, input), BTreeMap::new());
-    for failure in single_node_scenarios(facts, &VoterAvailability::from_status(None, facts)) {
-        let result = drill.simulate(&failure);
-        for (rsc, why) in result.iter().flat_map(DrillResult::losses) {
+    let failures = single_node_scenarios(facts, &VoterAvailability::from_status(None, facts));
+    let mut found = BTreeMap::new();
+    for result in Drill::simulate_each(&run.cib, input, &failures)
+        .iter()
+        .flatten()
+    {
+        for (rsc, why) in result.losses() {
             found
                 .entry(rsc.to_owned())
-                .or_insert((failure.name.clone(), why.to_owned()));
+                .or_insert((result.failure.name.clone(), why.to_owned()));
         }
     }
     found

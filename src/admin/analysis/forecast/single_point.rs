@@ -51,8 +51,8 @@ pub(crate) fn drill_each_node_of(
         return Ok(Vec::new());
     }
     let failures = single_node_scenarios(facts, &VoterAvailability::from_status(cluster, facts));
-    let mut drill = Drill::new(cib.root(), &clock::input_at(clock::wall_s()));
-    failures.iter().map(|it| drill.simulate(it)).collect()
+    let results = Drill::simulate_each(cib.root(), &clock::input_at(clock::wall_s()), &failures);
+    results.into_iter().collect()
 }
 
 /// Returns the worst case for each running resource.
