@@ -204,7 +204,8 @@ def starts(args: Namespace, hosts: list[Host]) -> str:
     used = sum(it.usage(DAEMONS)[0] for it in hosts) - before
     took = time.monotonic() - began
     agents = sum(it.usage(DAEMONS, children=True)[0] for it in hosts) - agents_before
-    return f"started in {took:.1f} s with {used:.1f} CPU seconds in the daemons and {agents:.1f} in the agents"
+    mib = max(it.usage(DAEMONS)[1] for it in hosts)
+    return f"{took:.1f} s; {used:.1f} CPU seconds in the daemons and {agents:.1f} in the agents; up to {mib:.0f} MiB"
 
 
 def scale(args: Namespace, hosts: list[Host]) -> str:
@@ -237,6 +238,21 @@ def scale(args: Namespace, hosts: list[Host]) -> str:
     args.count = 1
     outage, _, has_overlap = fail_over(args, Client(address(0)), hosts[-1])
     return f"outage {1000 * outage:.0f} ms, two hosts answered: {has_overlap}"
+
+
+def features(args: Namespace, hosts: list[Host]) -> str:
+    """Time of each feature in the shell, the API and the web UI, with --count resources in groups and clones."""
+    prepare(args, hosts)
+    lines = [f"primitive d{n} ocf:systole:Dummy op monitor interval=1h" for n in range(args.count)]
+    for group, first in enumerate(range(0, args.count - 4, 5)):
+        lines.append(f"group g{group} d{first} d{first + 1} d{first + 2}")
+        lines.append(f"colocation with-{group} 100: d{first + 3} g{group}")
+        lines += [f"clone c{group} d{first + 4}"] if group % 10 == 0 else []
+    configure(hosts[0], "\n".join(lines))
+    hosts[0].run("systole crm_resource --wait")
+    hosts[0].start("systole web")
+    wait("the web UI", lambda: ":9664 " in hosts[0].run("ss -ltn"))
+    return "\n" + hosts[0].run(f"{sys.executable} {Path(__file__).resolve().with_name('features.py')}")
 
 
 def hold(args: Namespace, hosts: list[Host]) -> str:
@@ -277,7 +293,7 @@ def idle(args: Namespace, hosts: list[Host]) -> str:
 
 def main() -> int:
     """Measures each program in a network namespace of its own."""
-    scenarios = {it.__name__: it for it in (failover, servers, starts, hold, idle, scale, busy, notice, churn)}
+    scenarios = {it.__name__: it for it in (failover, servers, starts, features, hold, idle, scale, busy, notice, churn)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("scenario", choices=scenarios, help=" ".join(f"{k}: {v.__doc__}" for k, v in scenarios.items()))
     parser.add_argument("programs", nargs="+", metavar="PROGRAM")
