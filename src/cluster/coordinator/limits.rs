@@ -165,6 +165,21 @@ impl Load {
         }
     }
 
+    /// Whether the action of this synapse must wait for its turn on its node. Beside a queue, that
+    /// is the only way to keep the node's limit.
+    pub(super) fn takes_turns(&self, synapse: usize, limits: &ConcurrencyLimits) -> bool {
+        let (Some(slot), NodeLimit::Default(limit)) = (self.slots[synapse], limits.per_node) else {
+            return false;
+        };
+        match self.lane(synapse, limits) {
+            Lane::Queued => true,
+            Lane::Ordinary => {
+                slot.streak.is_some() && self.counts[slot.wave][Lane::Queued as usize] > limit
+            }
+            Lane::InProcess => false,
+        }
+    }
+
     fn queue_length(&self, slot: Slot) -> usize {
         slot.streak.map_or(0, |it| self.streaks[it].min(MAX_QUEUED))
     }
@@ -205,7 +220,10 @@ impl Load {
                 in_wave >= self.queue_length(slot) || !self.has_room[slot.wave]
             }
             (NodeLimit::Default(limit), Lane::Ordinary) => {
-                in_wave >= limit || on_node >= limit.saturating_mul(FULL_WAVES)
+                // The rest of a queue is running, and takes up the slots.
+                let queued = self.counts[slot.wave][Lane::Queued as usize];
+                let running = in_wave + if queued <= limit { queued } else { 0 };
+                running >= limit || on_node >= limit.saturating_mul(FULL_WAVES)
             }
         }
     }

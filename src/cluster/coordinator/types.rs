@@ -160,7 +160,7 @@ pub struct ActionCommand {
     pub action: Action,
     /// How long the executor may take, in milliseconds.
     pub timeout_ms: u64,
-    /// Set if the action waits on its node until fewer than this many such actions run there.
+    /// Set if the action waits on its node until fewer than this many actions run there.
     pub queue_limit: Option<usize>,
 }
 

@@ -44,6 +44,8 @@ pub(super) struct GraphExecution {
     /// Per synapse.
     shares: Vec<(Wave, Lane)>,
     load: Load,
+    /// The in-flight synapses that may be waiting for their turn on their nodes.
+    queued: BTreeSet<usize>,
 }
 
 /// Dispatch order of ready synapses. Stops and demotions go first, because moving a resource has to
@@ -100,6 +102,7 @@ impl GraphExecution {
             graph,
             states,
             in_flight: BTreeMap::new(),
+            queued: BTreeSet::new(),
             open_inputs,
             after_failure: BTreeSet::new(),
             dependents,
@@ -151,7 +154,7 @@ impl GraphExecution {
 
     /// Whether an action that has begun waits for its turn on its node.
     pub(super) fn is_queued(&self, id: ActionId) -> bool {
-        (self.by_action.get(&id)).is_some_and(|&i| self.shares[i].1 == Lane::Queued)
+        (self.by_action.get(&id)).is_some_and(|i| self.queued.contains(i))
     }
 
     /// Starts and returns the next ready action that fits within the limits, has at least priority
@@ -176,6 +179,9 @@ impl GraphExecution {
         self.ready.remove(&candidate);
         let action = self.graph.synapses[candidate.synapse].action.clone();
         self.in_flight.insert(candidate.synapse, deadline(&action));
+        if self.load.takes_turns(candidate.synapse, limits) {
+            self.queued.insert(candidate.synapse);
+        }
         let share = &mut self.shares[candidate.synapse];
         share.1 = self.load.lane(candidate.synapse, limits);
         self.load.count(&action, *share, 1);
@@ -339,6 +345,7 @@ impl GraphExecution {
 
     fn close_synapse(&mut self, i: usize, to: SynapseState) {
         self.ready.remove(&DispatchOrder::new(&self.graph, i));
+        self.queued.remove(&i);
         if self.in_flight.remove(&i).is_some() {
             (self.load).count(&self.graph.synapses[i].action, self.shares[i], -1);
         }
@@ -514,6 +521,31 @@ mod tests {
         );
         assert_eq!(rounds(NodeLimit::Default(4), &[900; 4]), [4; 4]);
         assert_eq!(rounds(NodeLimit::Configured(4), &[5; 4]), [4; 4]);
+    }
+
+    #[test]
+    fn a_queue_and_other_actions_share_the_limit() {
+        let keys: Vec<String> = (0..40).map(|n| format!("r{n}_start n1")).collect();
+        let mut execution = walk(&keys.iter().map(String::as_str).collect::<Vec<_>>());
+        let limits = ConcurrencyLimits {
+            exempts_stops: false,
+            may_queue: true,
+            batch: 0,
+            per_node: NodeLimit::Default(2),
+            migrations: None,
+        };
+        (0..6).for_each(|_| execution.record_duration(ActionId(1), 5));
+        assert_eq!(start_ready_actions(&mut execution, limits).len(), 6);
+        // The agent becomes slow.
+        execution.record_duration(ActionId(1), 3_000);
+        execution.confirm(ActionId(1));
+        assert_eq!(start_ready_actions(&mut execution, limits).len(), 2);
+        assert!(execution.is_queued(ActionId(7)) && execution.is_queued(ActionId(8)));
+        (4..=8).for_each(|id| execution.fail(ActionId(id)));
+        assert!(start_ready_actions(&mut execution, limits).is_empty());
+        execution.confirm(ActionId(2));
+        assert_eq!(start_ready_actions(&mut execution, limits).len(), 1);
+        assert!(!execution.is_queued(ActionId(9)));
     }
 
     // rules/cluster §10.1

@@ -81,7 +81,7 @@ pub struct OperationCommand {
     pub pending: PendingWriteMode,
     /// For a stop during node shutdown: the time at which the resource was locked to this node.
     pub shutdown_lock: Option<i64>,
-    /// Set if the operation waits on its node until fewer than this many such operations run there.
+    /// Set if the operation waits on its node until fewer than this many operations run there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_limit: Option<usize>,
 }

@@ -18,7 +18,7 @@ enum Pool {
     Repeated,
     /// Agents that run inside the daemon.
     InProcess,
-    /// Commands with a `queue_limit`.
+    /// Commands with a `queue_limit`, against which the urgent operations count too.
     Queued,
 }
 
@@ -68,7 +68,8 @@ impl Machine {
             let limit = match pool {
                 Pool::Urgent | Pool::Repeated => self.limit,
                 Pool::InProcess => InProcessKind::BATCH_SIZE,
-                Pool::Queued => op.command.queue_limit.unwrap_or(1).max(1),
+                Pool::Queued => (op.command.queue_limit.unwrap_or(1).max(1))
+                    .saturating_sub(used[Pool::Urgent as usize]),
             };
             if used[pool as usize] >= limit && op.command.op.task != Verb::Stop {
                 if pool == Pool::Queued {

@@ -22,6 +22,8 @@ fn run_in_turn_and_leave_room_for_a_recovery() {
     let recovery = harness.command(1, "c_start_0", "");
     assert_eq!(harness.step_at(0, recovery), "run 2 c start");
     let effects = harness.step_at(10, Event::Ended(RunId(1), Outcome::done(0)));
+    assert!(!effects.contains("run"), "{effects}");
+    let effects = harness.step_at(20, Event::Ended(RunId(2), Outcome::done(0)));
     assert!(effects.ends_with("run 3 b start"), "{effects}");
     assert!(!harness.machine.has_backlog);
 }
