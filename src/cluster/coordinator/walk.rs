@@ -46,6 +46,8 @@ pub(super) struct GraphExecution {
     load: Load,
     /// The in-flight synapses that may be waiting for their turn on their nodes.
     queued: BTreeSet<usize>,
+    /// Those that have left `queued` through an abort, until their nodes are told.
+    recalled: Vec<usize>,
 }
 
 /// Dispatch order of ready synapses. Stops and demotions go first, because moving a resource has to
@@ -103,6 +105,7 @@ impl GraphExecution {
             states,
             in_flight: BTreeMap::new(),
             queued: BTreeSet::new(),
+            recalled: Vec::new(),
             open_inputs,
             after_failure: BTreeSet::new(),
             dependents,
@@ -126,11 +129,24 @@ impl GraphExecution {
         for &i in &part {
             let is_waiting =
                 self.states[i] == SynapseState::Open && !self.in_flight.contains_key(&i);
-            if is_waiting && !survives_abort(&self.graph.synapses[i], Some(priority)) {
+            if survives_abort(&self.graph.synapses[i], Some(priority)) {
+                continue;
+            }
+            if is_waiting {
                 self.close_synapse(i, SynapseState::Deferred);
             }
+            self.recalled.extend(self.queued.take(&i));
         }
         !part.is_empty()
+    }
+
+    /// Returns, once, each action that an abort would keep from starting, but that is on its node.
+    pub(super) fn take_recalled(&mut self, min_priority: Option<i64>) -> Vec<Action> {
+        let synapses = &self.graph.synapses;
+        let aborted =
+            (self.queued).extract_if(.., |i| !survives_abort(&synapses[*i], min_priority));
+        let all = aborted.chain(self.recalled.drain(..));
+        all.map(|i| synapses[i].action.clone()).collect()
     }
 
     /// Counts the actions of the other running transitions against the limits.
@@ -521,6 +537,34 @@ mod tests {
         );
         assert_eq!(rounds(NodeLimit::Default(4), &[900; 4]), [4; 4]);
         assert_eq!(rounds(NodeLimit::Configured(4), &[5; 4]), [4; 4]);
+    }
+
+    #[test]
+    fn an_abort_recalls_each_queued_action_once() {
+        let mut execution = walk(&["a_start n1", "b_start n1", "c_start n1"]);
+        let limits = ConcurrencyLimits {
+            exempts_stops: false,
+            may_queue: true,
+            batch: 0,
+            per_node: NodeLimit::Default(1),
+            migrations: None,
+        };
+        (0..3).for_each(|_| execution.record_duration(ActionId(1), 5));
+        start_ready_actions(&mut execution, limits);
+        let recalled = |execution: &mut GraphExecution, min_priority| {
+            Vec::from_iter(
+                execution
+                    .take_recalled(min_priority)
+                    .into_iter()
+                    .map(|it| it.key),
+            )
+        };
+        assert!(recalled(&mut execution, None).is_empty());
+        execution.abort_part(1, |it| it.key == "b_start_0");
+        assert_eq!(recalled(&mut execution, None), ["b_start_0"]);
+        execution.confirm(ActionId(1));
+        assert_eq!(recalled(&mut execution, Some(1)), ["c_start_0"]);
+        assert!(recalled(&mut execution, Some(1)).is_empty());
     }
 
     #[test]

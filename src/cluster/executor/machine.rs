@@ -329,13 +329,19 @@ impl Machine {
 
     /// Reports the outcome of an operation. Reports nothing while the operation is in progress. If
     /// the operation's command has not arrived, reports the operation as not executed. The command
-    /// is then ignored if it arrives later.
+    /// is then ignored if it arrives later. One that waits for its turn is given back.
     fn report_operation_outcome(
         &mut self,
         op: OpKey,
         key: TransitionKey,
         effects: &mut Vec<Effect>,
     ) {
+        if let Some(rsc) = self.resources.get_mut(&op.rsc)
+            && let Some(at) =
+                (rsc.queue.iter()).position(|it| it.command.key == key && it.takes_turns())
+        {
+            return rsc.give_back(at, effects);
+        }
         let resource = self.resources.get(&op.rsc);
         let in_progress = resource.is_some_and(|rsc| rsc.has_operation(&key))
             || self

@@ -479,7 +479,7 @@ pub enum CommandRejection {
     /// The node lost contact with the cluster before the operation started.
     #[error("the node lost contact with the cluster before the action started")]
     CutOff,
-    /// The operations that were queued before it are slower than their coordinator expected.
-    #[error("the action was queued behind slow ones, and is left to the next plan")]
-    QueuedTooLong,
+    /// It has waited too long for its turn, or its coordinator has recalled it.
+    #[error("the action was still waiting for its turn, and is left to the next plan")]
+    GivenBack,
 }

@@ -238,6 +238,7 @@ impl CoordinatorMachine {
     pub(super) fn advance_transitions(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let follows_up = self.follow_up_at.take_if(|at| *at <= now).is_some();
         for number in self.transitions.keys().copied().collect::<Vec<_>>() {
+            self.recall_queued(number, effects);
             let is_over = self.advance(number, now, effects);
             let t = (self.transitions.get_mut(&number)).expect("only this loop ends transitions");
             let (is_aborted, is_released) = (t.abort.is_some(), t.take_release());
@@ -255,6 +256,23 @@ impl CoordinatorMachine {
         }
         if self.transitions.is_empty() {
             self.follow_up_at = None;
+        }
+    }
+
+    /// Queries the aborted actions that may be waiting on their nodes, which then give them back.
+    fn recall_queued(&mut self, transition: i64, effects: &mut Vec<Effect>) {
+        let t = (self.transitions.get_mut(&transition)).expect("the transition is running");
+        for action in t.execution.take_recalled(t.min_priority()) {
+            let node = dispatch::executor_node(&action).and_then(|it| self.membership.id_of(it));
+            if let Some((node, op)) = node.zip(action.op()) {
+                let id = action.id;
+                let key = self.transition_key(ActionRef { transition, id }, &action);
+                effects.push(Effect::SendRequest(
+                    node,
+                    key,
+                    NodeLevelAction::ReportOutcome(op),
+                ));
+            }
         }
     }
 

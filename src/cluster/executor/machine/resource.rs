@@ -98,6 +98,11 @@ impl QueuedOp {
         }
     }
 
+    /// Whether it runs only when its `queue_limit` allows.
+    pub(super) fn takes_turns(&self) -> bool {
+        !self.is_repeat && self.command.queue_limit.is_some()
+    }
+
     /// Reports the pending entry, if one is required. Called once all earlier operations have
     /// finished.
     pub(super) fn report_pending_entry(&mut self, now_s: i64, effects: &mut Vec<Effect>) {
@@ -295,12 +300,12 @@ impl Resource {
         Some(())
     }
 
-    /// Rejects the next operation, which has waited too long for its turn.
-    pub(super) fn give_back_next(&mut self, effects: &mut Vec<Effect>) {
-        if let Some(QueuedOp { command, .. }) = self.queue.pop_front() {
+    /// Rejects the operation at this place in the queue, which waits for its turn.
+    pub(super) fn give_back(&mut self, at: usize, effects: &mut Vec<Effect>) {
+        if let Some(QueuedOp { command, .. }) = self.queue.remove(at) {
             self.recurring.remove(&command.op);
             effects.push(withdrawal_report(command.op.clone(), command.key.clone()));
-            effects.push(rejection_report(&command, CommandRejection::QueuedTooLong));
+            effects.push(rejection_report(&command, CommandRejection::GivenBack));
         }
     }
 

@@ -7,7 +7,7 @@ use super::*;
 const MONITOR_SLOT_MS: u64 = 5_000;
 
 /// An operation with a `queue_limit` that has waited this long is given back, so that its
-/// coordinator neither times it out nor has to wait for it after an abort.
+/// coordinator does not time it out.
 pub(super) const MAX_QUEUE_WAIT_MS: u64 = 5_000;
 
 /// The operations that share a limit.
@@ -29,7 +29,7 @@ impl Pool {
             Self::InProcess
         } else if op.is_repeat && !op.is_early {
             Self::Repeated
-        } else if !op.is_repeat && op.command.queue_limit.is_some() {
+        } else if op.takes_turns() {
             Self::Queued
         } else {
             Self::Urgent
@@ -77,7 +77,7 @@ impl Machine {
                     // An operation behind it on the same resource is examined in the next step.
                     next_release = next_release.min(until.max(now.mono));
                     match until <= now.mono {
-                        true => rsc.give_back_next(effects),
+                        true => rsc.give_back(0, effects),
                         false => self.has_backlog = true,
                     }
                 }

@@ -47,3 +47,27 @@ fn are_given_back_if_they_wait_behind_a_slow_one() {
     let effects = harness.step_at(30_000, Event::Ended(RunId(1), Outcome::done(0)));
     assert!(!effects.contains("run"), "{effects}");
 }
+
+#[test]
+fn are_given_back_when_queried_unless_they_have_begun() {
+    let mut harness = Harness::new();
+    queued(&mut harness, "a_start_0");
+    queued(&mut harness, "b_start_0");
+    let mut query = |op: &str, action| {
+        let key = TransitionKey {
+            action,
+            transition: 1,
+            target_rc: 0,
+            uuid: "u".into(),
+        };
+        let (term, op) = (Term(1), op.parse().unwrap());
+        harness.step_at(
+            5,
+            Event::Command(Box::new(Command::Account { term, op, key })),
+        )
+    };
+    assert_eq!(query("a_start_0", 1), "");
+    assert!(query("b_start_0", 2).starts_with("withdrawn b_start_0 2; not done 2: "));
+    let effects = harness.step_at(10, Event::Ended(RunId(1), Outcome::done(0)));
+    assert!(!effects.contains("run"), "{effects}");
+}
