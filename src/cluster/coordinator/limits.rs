@@ -51,6 +51,9 @@ pub(super) enum Lane {
     /// It waits for its turn on the node, so that the pending entries and results of many such
     /// actions share a commit. That takes as many quick results of its agent as are queued.
     Queued,
+    /// An ordinary stop that no activation waits for. Those of all waves also share one limit: they
+    /// are no recovery, and a stop that times out beside too many others gets its node fenced.
+    FinalStop,
 }
 
 /// How an action counts against its node's limit.
@@ -60,6 +63,7 @@ struct Slot {
     node: usize,
     wave: usize,
     is_batched: bool,
+    is_final_stop: bool,
     /// Index into `Load::streaks`, if the action may be queued.
     streak: Option<usize>,
 }
@@ -73,7 +77,7 @@ pub(super) struct Load {
     /// The index into `counts` of each node, and of each wave on it.
     indexes: BTreeMap<String, BTreeMap<Option<Wave>, usize>>,
     /// By lane.
-    counts: Vec<[usize; 3]>,
+    counts: Vec<[usize; 4]>,
     /// Whether each of these queues was at most half full. Refilling it after every result would
     /// make the commits small again.
     has_room: Vec<bool>,
@@ -84,30 +88,32 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Creates an empty load. `waves` has an entry for each synapse.
-    pub(super) fn new(graph: &Graph, waves: &[Wave]) -> Self {
+    /// Creates an empty load. For each synapse, `awaited` tells whether an activation needs it.
+    pub(super) fn new(graph: &Graph, waves: &[Wave], awaited: &[bool]) -> Self {
         let (mut indexes, mut counts) = (BTreeMap::<_, BTreeMap<_, _>>::new(), Vec::new());
         let mut streaks = BTreeMap::new();
-        let slots = graph.actions().zip(waves).map(|(action, wave)| {
-            let node = limited_node(action).filter(|_| !monitors_connection(action))?;
-            let of_node = indexes.entry(node.to_owned()).or_default();
-            let streak = queued_kind(action).map(|kind| {
-                let next = streaks.len();
-                *streaks.entry((*wave, kind)).or_insert(next)
-            });
-            let [node, wave] = [None, Some(*wave)].map(|key| {
-                *of_node.entry(key).or_insert_with(|| {
-                    counts.push([0; 3]);
-                    counts.len() - 1
+        let slots =
+            (graph.actions().zip(waves).zip(awaited)).map(|((action, wave), is_awaited)| {
+                let node = limited_node(action).filter(|_| !monitors_connection(action))?;
+                let of_node = indexes.entry(node.to_owned()).or_default();
+                let streak = queued_kind(action).map(|kind| {
+                    let next = streaks.len();
+                    *streaks.entry((*wave, kind)).or_insert(next)
+                });
+                let [node, wave] = [None, Some(*wave)].map(|key| {
+                    *of_node.entry(key).or_insert_with(|| {
+                        counts.push([0; 4]);
+                        counts.len() - 1
+                    })
+                });
+                Some(Slot {
+                    node,
+                    wave,
+                    is_batched: is_batched(action),
+                    is_final_stop: action.task == Verb::Stop && !is_awaited,
+                    streak,
                 })
             });
-            Some(Slot {
-                node,
-                wave,
-                is_batched: is_batched(action),
-                streak,
-            })
-        });
         Self {
             slots: slots.collect(),
             indexes,
@@ -129,13 +135,16 @@ impl Load {
         if let Some(of_node) = limited_node(action).and_then(|it| self.indexes.get(it)) {
             for index in [None, Some(wave)].iter().filter_map(|it| of_node.get(it)) {
                 add(&mut self.counts[*index][lane as usize]);
+                if lane == Lane::FinalStop {
+                    add(&mut self.counts[*index][Lane::Ordinary as usize]);
+                }
             }
         }
     }
 
     /// Replaces the counts with those of these actions.
     pub(super) fn recount<'a>(&mut self, all: impl Iterator<Item = (&'a Action, (Wave, Lane))>) {
-        self.counts.fill([0; 3]);
+        self.counts.fill([0; 4]);
         self.migrations.clear();
         self.total = 0;
         all.for_each(|(action, share)| self.count(action, share, 1));
@@ -156,6 +165,7 @@ impl Load {
     pub(super) fn lane(&self, synapse: usize, limits: &ConcurrencyLimits) -> Lane {
         match (self.slots[synapse], limits.per_node) {
             (Some(slot), _) if slot.is_batched => Lane::InProcess,
+            (Some(slot), NodeLimit::Default(_)) if slot.is_final_stop => Lane::FinalStop,
             (Some(slot), NodeLimit::Default(limit))
                 if limits.may_queue && self.queue_length(slot) > limit =>
             {
@@ -176,7 +186,7 @@ impl Load {
             Lane::Ordinary => {
                 slot.streak.is_some() && self.counts[slot.wave][Lane::Queued as usize] > limit
             }
-            Lane::InProcess => false,
+            Lane::InProcess | Lane::FinalStop => false,
         }
     }
 
@@ -213,11 +223,17 @@ impl Load {
         let [on_node, in_wave] = [slot.node, slot.wave].map(|it| self.counts[it][lane as usize]);
         match (limit, lane) {
             (NodeLimit::Configured(limit), _) => {
-                self.counts[slot.node].iter().sum::<usize>() >= limit
+                self.counts[slot.node][..Lane::FinalStop as usize]
+                    .iter()
+                    .sum::<usize>()
+                    >= limit
             }
             (NodeLimit::Default(_), Lane::InProcess) => on_node >= InProcessKind::BATCH_SIZE,
             (NodeLimit::Default(_), Lane::Queued) => {
                 in_wave >= self.queue_length(slot) || !self.has_room[slot.wave]
+            }
+            (NodeLimit::Default(stops), Lane::FinalStop) => {
+                on_node >= stops || self.is_full(slot, Lane::Ordinary, limit)
             }
             (NodeLimit::Default(limit), Lane::Ordinary) => {
                 // The rest of a queue is running, and takes up the slots.

@@ -98,8 +98,9 @@ impl GraphExecution {
         }
         let states = vec![SynapseState::Open; graph.synapses.len()];
         let waves: Vec<Wave> = graph.actions().map(wave_of).collect();
+        let awaited = awaited_by_activations(&graph, &by_action);
         Self {
-            load: Load::new(&graph, &waves),
+            load: Load::new(&graph, &waves, &awaited),
             shares: waves.into_iter().map(|it| (it, Lane::Ordinary)).collect(),
             graph,
             states,
@@ -414,6 +415,20 @@ impl GraphExecution {
     }
 }
 
+/// Returns for each synapse whether it is an activation, or one waits for it.
+fn awaited_by_activations(graph: &Graph, by_action: &BTreeMap<ActionId, usize>) -> Vec<bool> {
+    let mut awaited = Vec::from_iter(graph.actions().map(activates));
+    let mut open = Vec::from_iter((0..awaited.len()).filter(|i| awaited[*i]));
+    while let Some(i) = open.pop() {
+        let inputs = graph.synapses[i]
+            .inputs
+            .iter()
+            .filter_map(|id| by_action.get(id));
+        open.extend(inputs.filter(|it| !std::mem::replace(&mut awaited[**it], true)));
+    }
+    awaited
+}
+
 /// Whether a synapse is a post-notification or one of the pseudo actions that lead to it. The
 /// policy engine gives these the highest priority.
 fn runs_after_failure(synapse: &Synapse) -> bool {
@@ -537,6 +552,24 @@ mod tests {
         );
         assert_eq!(rounds(NodeLimit::Default(4), &[900; 4]), [4; 4]);
         assert_eq!(rounds(NodeLimit::Configured(4), &[5; 4]), [4; 4]);
+    }
+
+    #[test]
+    fn stops_of_separate_changes_share_a_limit_unless_a_start_waits() {
+        let limits = ConcurrencyLimits {
+            exempts_stops: false,
+            may_queue: true,
+            batch: 0,
+            per_node: NodeLimit::Default(1),
+            migrations: None,
+        };
+        let mut first = GraphExecution::new(walk(&["a_stop n1"]).graph, |_| 1);
+        assert_eq!(start_ready_actions(&mut first, limits), ["a_stop_0"]);
+        let mut graph = walk(&["b_stop n1", "c_stop n1", "c_start n2"]).graph;
+        graph.synapses[2].inputs = [ActionId(2)].into_iter().collect();
+        let mut second = GraphExecution::new(graph, |_| 2);
+        second.share_limits([&first].into_iter());
+        assert_eq!(start_ready_actions(&mut second, limits), ["c_stop_0"]);
     }
 
     #[test]
