@@ -80,6 +80,24 @@ fn another_users_change_is_confirmed_or_reverted_only_by_force() {
 }
 
 #[test]
+fn a_hidden_status_is_not_taken_for_a_stopped_resource() {
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root can run a tool as another user") {
+        return;
+    }
+    let node = node_with_second_admin();
+    node.ok("crm configure property stonith-enabled=false");
+    node.ok("crm -w configure primitive a ocf:systole:Dummy");
+    node.ok("crm configure role some read ref:a");
+    node.ok("crm configure acl_target nobody some");
+    node.ok("crm configure property enable-acl=true");
+    for line in ["crm_resource -r a --locate", "crm resource status a"] {
+        let output = run_as_nobody(&node, line);
+        assert_eq!(output.status.code(), Some(4), "{line}: {output:?}");
+    }
+}
+
+#[test]
 fn acls_restrict_the_admin_group() {
     let is_root = rustix::process::geteuid().is_root();
     if !crate::fixtures::require(is_root, "only root can run a tool as another user") {

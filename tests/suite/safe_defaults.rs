@@ -424,6 +424,20 @@ fn a_stop_that_costs_quorum_is_refused() {
 }
 
 #[test]
+fn a_node_without_quorum_does_not_call_a_resource_stopped() {
+    let mut cluster = Cluster::empty().with_nodes(3);
+    cluster.say(1, "crm -w configure property stonith-enabled=false");
+    cluster.say(1, "crm -w configure primitive a ocf:systole:Dummy");
+    for daemon in &mut cluster.daemons[..2] {
+        daemon.kill().expect("the signal is sent");
+    }
+    cluster.eventually("n3 says that it cannot know", |c| {
+        let (is_ok, text) = c.run(3, &["crm_resource", "--locate", "-r", "a"]);
+        !is_ok && text.contains("cannot tell whether a is running")
+    });
+}
+
+#[test]
 fn a_refresh_does_not_forget_what_runs() {
     let node = unfenced_node();
     let running = node.dir.path().join("running");

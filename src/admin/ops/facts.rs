@@ -30,6 +30,28 @@ pub fn fetch_resources(access: &mut dyn Access, ids: &[impl AsRef<str>]) -> Resu
     access.excerpt(&Excerpt::Resources(ids.collect()))
 }
 
+/// Fails if a CIB that shows a resource on no node does not prove that it is stopped.
+pub fn require_whole_status(access: &dyn Access, cib: &Cib, id: &str) -> Result<(), Failure> {
+    let unknown = |exit, why| {
+        let text = format!("cannot tell whether {id} is running: {why}");
+        Err(Failure::new(exit, text))
+    };
+    // Of the ancestors of what a role may read, ACLs leave only the id.
+    let has_states = (cib.status()).is_some_and(|it| it.children().any(|it| it.has("uname")));
+    match cib.root().get("have-quorum") {
+        _ if !access.live() => Ok(()),
+        Some("0") if !clock::effective_options(cib).ignores_quorum() => unknown(
+            CrmExit::QUORUM,
+            "this node has no quorum, and knows only that it does not run here",
+        ),
+        _ if !has_states => unknown(
+            CrmExit::INSUFFICIENT_PRIV,
+            "the status of the nodes is hidden from this user",
+        ),
+        _ => Ok(()),
+    }
+}
+
 /// The first node on which a resource (or anything inside it) is active.
 pub fn running_on(facts: &Facts, id: &str) -> Option<String> {
     let rsc = facts.rsc_named(id)?;

@@ -215,6 +215,7 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
         }
         lines.dedup();
         if lines.is_empty() {
+            crate::ops::facts::require_whole_status(&*shell.access, &cib, id)?;
             lines.push(format!("resource {id} is NOT running"));
         }
         shell.print_line(&lines.join("\n"))?;

@@ -3,7 +3,10 @@
 use crate::{
     failure::Failure,
     ops::{
-        facts::{active_locations, facts_of, fetch_resources, leaf_primitives, require_resource},
+        facts::{
+            active_locations, facts_of, fetch_resources, leaf_primitives, require_resource,
+            require_whole_status,
+        },
         object,
     },
     show::{self, xml::text_element},
@@ -117,6 +120,9 @@ pub(super) fn locate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), F
     let facts = facts_of(&cib);
     require_resource(&facts, &cib, id)?;
     let locations = active_locations(&facts, id);
+    if locations.is_empty() {
+        require_whole_status(&*tool.access, &cib, id)?;
+    }
     let mut nodes = Element::new("nodes").with("resource", id);
     for (node, promoted) in &locations {
         let name = facts.nodes[*node].name.as_str();
