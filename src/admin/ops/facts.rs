@@ -32,9 +32,9 @@ pub fn fetch_resources(access: &mut dyn Access, ids: &[impl AsRef<str>]) -> Resu
 
 /// Fails if a CIB that shows a resource on no node does not prove that it is stopped.
 pub fn require_whole_status(access: &dyn Access, cib: &Cib, id: &str) -> Result<(), Failure> {
-    let unknown = |exit, why| {
+    let unknown = |exit, why, hint: &str| {
         let text = format!("cannot tell whether {id} is running: {why}");
-        Err(Failure::new(exit, text))
+        Err(Failure::new(exit, text).with_hint(hint))
     };
     // Of the ancestors of what a role may read, ACLs leave only the id.
     let has_states = (cib.status()).is_some_and(|it| it.children().any(|it| it.has("uname")));
@@ -43,10 +43,12 @@ pub fn require_whole_status(access: &dyn Access, cib: &Cib, id: &str) -> Result<
         Some("0") if !clock::effective_options(cib).ignores_quorum() => unknown(
             CrmExit::QUORUM,
             "this node has no quorum, and knows only that it does not run here",
+            "use a node that has quorum; `crm cluster status` shows the missing nodes",
         ),
         _ if !has_states => unknown(
             CrmExit::INSUFFICIENT_PRIV,
             "the status of the nodes is hidden from this user",
+            "run it as root, or use a role with `read xpath:/cib/status`",
         ),
         _ => Ok(()),
     }
