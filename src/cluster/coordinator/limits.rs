@@ -15,9 +15,23 @@ const MAX_QUEUED: usize = 64;
 /// An agent that takes longer gains nothing from being queued, and would delay an abort.
 const QUICK_MS: u64 = 200;
 
-/// The work that one event has caused, identified by the first plan that contained it. Each wave has
-/// a node's default limit to itself, so slow actions do not keep a later recovery waiting.
-pub(super) type Wave = u64;
+/// The work that one event has caused. Each wave has a node's default limit to itself, so slow
+/// actions do not keep a later recovery waiting.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Wave {
+    /// The first plan that contained the work.
+    pub(super) plan: u64,
+    /// Whether the event was a change of the configuration, rather than a fault.
+    pub(super) is_requested: bool,
+}
+
+impl Wave {
+    /// Returns by how much a stop that an activation waits for may exceed its node's limit. Moves
+    /// cannot take the last place, which is for a service that is down.
+    fn spare_stops(self) -> usize {
+        if self.is_requested { 1 } else { 2 }
+    }
+}
 
 /// The limits in effect.
 #[derive(Debug, Clone, Copy)]
@@ -51,9 +65,9 @@ pub(super) enum Lane {
     /// It waits for its turn on the node, so that the pending entries and results of many such
     /// actions share a commit. That takes as many quick results of its agent as are queued.
     Queued,
-    /// An ordinary stop that no activation waits for. Those of all waves also share one limit: they
-    /// are no recovery, and a stop that times out beside too many others gets its node fenced.
-    FinalStop,
+    /// An ordinary stop. Those of all waves also share one limit, because a stop that times out
+    /// beside too many others gets its node fenced.
+    Stop,
 }
 
 /// How an action counts against its node's limit.
@@ -63,7 +77,8 @@ struct Slot {
     node: usize,
     wave: usize,
     is_batched: bool,
-    is_final_stop: bool,
+    /// For a stop, by how much the stops on the node may exceed the limit.
+    spare_stops: Option<usize>,
     /// Index into `Load::streaks`, if the action may be queued.
     streak: Option<usize>,
 }
@@ -100,6 +115,7 @@ impl Load {
                     let next = streaks.len();
                     *streaks.entry((*wave, kind)).or_insert(next)
                 });
+                let spare_stops = wave.spare_stops();
                 let [node, wave] = [None, Some(*wave)].map(|key| {
                     *of_node.entry(key).or_insert_with(|| {
                         counts.push([0; 4]);
@@ -110,7 +126,11 @@ impl Load {
                     node,
                     wave,
                     is_batched: is_batched(action),
-                    is_final_stop: action.task == Verb::Stop && !is_awaited,
+                    spare_stops: (action.task == Verb::Stop).then_some(if *is_awaited {
+                        spare_stops
+                    } else {
+                        0
+                    }),
                     streak,
                 })
             });
@@ -135,7 +155,7 @@ impl Load {
         if let Some(of_node) = limited_node(action).and_then(|it| self.indexes.get(it)) {
             for index in [None, Some(wave)].iter().filter_map(|it| of_node.get(it)) {
                 add(&mut self.counts[*index][lane as usize]);
-                if lane == Lane::FinalStop {
+                if lane == Lane::Stop {
                     add(&mut self.counts[*index][Lane::Ordinary as usize]);
                 }
             }
@@ -165,7 +185,7 @@ impl Load {
     pub(super) fn lane(&self, synapse: usize, limits: &ConcurrencyLimits) -> Lane {
         match (self.slots[synapse], limits.per_node) {
             (Some(slot), _) if slot.is_batched => Lane::InProcess,
-            (Some(slot), NodeLimit::Default(_)) if slot.is_final_stop => Lane::FinalStop,
+            (Some(slot), NodeLimit::Default(_)) if slot.spare_stops.is_some() => Lane::Stop,
             (Some(slot), NodeLimit::Default(limit))
                 if limits.may_queue && self.queue_length(slot) > limit =>
             {
@@ -186,7 +206,7 @@ impl Load {
             Lane::Ordinary => {
                 slot.streak.is_some() && self.counts[slot.wave][Lane::Queued as usize] > limit
             }
-            Lane::InProcess | Lane::FinalStop => false,
+            Lane::InProcess | Lane::Stop => false,
         }
     }
 
@@ -223,7 +243,7 @@ impl Load {
         let [on_node, in_wave] = [slot.node, slot.wave].map(|it| self.counts[it][lane as usize]);
         match (limit, lane) {
             (NodeLimit::Configured(limit), _) => {
-                self.counts[slot.node][..Lane::FinalStop as usize]
+                self.counts[slot.node][..Lane::Stop as usize]
                     .iter()
                     .sum::<usize>()
                     >= limit
@@ -232,8 +252,9 @@ impl Load {
             (NodeLimit::Default(_), Lane::Queued) => {
                 in_wave >= self.queue_length(slot) || !self.has_room[slot.wave]
             }
-            (NodeLimit::Default(stops), Lane::FinalStop) => {
-                on_node >= stops || self.is_full(slot, Lane::Ordinary, limit)
+            (NodeLimit::Default(stops), Lane::Stop) => {
+                on_node >= stops + slot.spare_stops.unwrap_or(0)
+                    || self.is_full(slot, Lane::Ordinary, limit)
             }
             (NodeLimit::Default(limit), Lane::Ordinary) => {
                 // The rest of a queue is running, and takes up the slots.

@@ -483,7 +483,17 @@ mod tests {
         }
         text.push_str("</transition_graph>");
         let root = xml::parse(&text, &xml::Limits::default()).expect("valid XML");
-        GraphExecution::new(graph::read(&root).expect("a graph"), |_| 0)
+        GraphExecution::new(graph::read(&root).expect("a graph"), |_| Wave::default())
+    }
+
+    fn node_limit(per_node: NodeLimit) -> ConcurrencyLimits {
+        ConcurrencyLimits {
+            exempts_stops: false,
+            may_queue: true,
+            batch: 0,
+            per_node,
+            migrations: None,
+        }
     }
 
     fn start_ready_actions(walk: &mut GraphExecution, limits: ConcurrencyLimits) -> Vec<String> {
@@ -508,14 +518,8 @@ mod tests {
                 };
                 synapse.action.rsc = Some(address.into());
             }
-            let limits = ConcurrencyLimits {
-                exempts_stops: false,
-                may_queue: true,
-                batch: 0,
-                per_node,
-                migrations: None,
-            };
-            let mut execution = GraphExecution::new(graph, |_| 0);
+            let limits = node_limit(per_node);
+            let mut execution = GraphExecution::new(graph, |_| Wave::default());
             assert_eq!(start_ready_actions(&mut execution, limits).len(), expected);
             execution.confirm(ActionId(1));
             execution.fail(ActionId(2));
@@ -528,13 +532,7 @@ mod tests {
         let keys: Vec<String> = (0..300).map(|n| format!("r{n}_start n1")).collect();
         let rounds = |per_node, durations_ms: &[u64]| {
             let mut execution = walk(&keys.iter().map(String::as_str).collect::<Vec<_>>());
-            let limits = ConcurrencyLimits {
-                exempts_stops: false,
-                may_queue: true,
-                batch: 0,
-                per_node,
-                migrations: None,
-            };
+            let limits = node_limit(per_node);
             Vec::from_iter(durations_ms.iter().map(|ms| {
                 execution.share_limits(std::iter::empty());
                 let count = start_ready_actions(&mut execution, limits).len();
@@ -555,33 +553,31 @@ mod tests {
     }
 
     #[test]
-    fn stops_of_separate_changes_share_a_limit_unless_a_start_waits() {
-        let limits = ConcurrencyLimits {
-            exempts_stops: false,
-            may_queue: true,
-            batch: 0,
-            per_node: NodeLimit::Default(1),
-            migrations: None,
+    fn stops_of_separate_events_share_a_limit_with_a_place_for_a_move_and_one_for_a_recovery() {
+        let limits = node_limit(NodeLimit::Default(2));
+        let mut running: Vec<GraphExecution> = Vec::new();
+        let mut begins = |actions: &[&str], is_requested| {
+            let mut graph = walk(actions).graph;
+            for start in &mut graph.synapses[1..] {
+                start.inputs = [ActionId(1)].into_iter().collect();
+            }
+            let plan = running.len() as u64;
+            let mut execution = GraphExecution::new(graph, |_| Wave { plan, is_requested });
+            execution.share_limits(running.iter());
+            let count = start_ready_actions(&mut execution, limits).len();
+            running.push(execution);
+            count
         };
-        let mut first = GraphExecution::new(walk(&["a_stop n1"]).graph, |_| 1);
-        assert_eq!(start_ready_actions(&mut first, limits), ["a_stop_0"]);
-        let mut graph = walk(&["b_stop n1", "c_stop n1", "c_start n2"]).graph;
-        graph.synapses[2].inputs = [ActionId(2)].into_iter().collect();
-        let mut second = GraphExecution::new(graph, |_| 2);
-        second.share_limits([&first].into_iter());
-        assert_eq!(start_ready_actions(&mut second, limits), ["c_stop_0"]);
+        let (stop, relocation) = (["a_stop n1"], ["a_stop n1", "a_start n2"]);
+        assert_eq!([(); 3].map(|()| begins(&stop, true)), [1, 1, 0]);
+        assert_eq!([(); 3].map(|()| begins(&relocation, true)), [1, 0, 0]);
+        assert_eq!([(); 3].map(|()| begins(&relocation, false)), [1, 0, 0]);
     }
 
     #[test]
     fn an_abort_recalls_each_queued_action_once() {
         let mut execution = walk(&["a_start n1", "b_start n1", "c_start n1"]);
-        let limits = ConcurrencyLimits {
-            exempts_stops: false,
-            may_queue: true,
-            batch: 0,
-            per_node: NodeLimit::Default(1),
-            migrations: None,
-        };
+        let limits = node_limit(NodeLimit::Default(1));
         (0..3).for_each(|_| execution.record_duration(ActionId(1), 5));
         start_ready_actions(&mut execution, limits);
         let recalled = |execution: &mut GraphExecution, min_priority| {
@@ -604,13 +600,7 @@ mod tests {
     fn a_queue_and_other_actions_share_the_limit() {
         let keys: Vec<String> = (0..40).map(|n| format!("r{n}_start n1")).collect();
         let mut execution = walk(&keys.iter().map(String::as_str).collect::<Vec<_>>());
-        let limits = ConcurrencyLimits {
-            exempts_stops: false,
-            may_queue: true,
-            batch: 0,
-            per_node: NodeLimit::Default(2),
-            migrations: None,
-        };
+        let limits = node_limit(NodeLimit::Default(2));
         (0..6).for_each(|_| execution.record_duration(ActionId(1), 5));
         assert_eq!(start_ready_actions(&mut execution, limits).len(), 6);
         // The agent becomes slow.
@@ -628,13 +618,7 @@ mod tests {
     // rules/cluster §10.1
     #[test]
     fn only_post_notifications_follow_a_failed_action() {
-        let limits = ConcurrencyLimits {
-            exempts_stops: false,
-            may_queue: true,
-            batch: 0,
-            per_node: NodeLimit::Default(10),
-            migrations: None,
-        };
+        let limits = node_limit(NodeLimit::Default(10));
         let keys = [
             "a_stop n1",
             "a_stopped n1",
@@ -658,7 +642,7 @@ mod tests {
             graph.synapses[i].inputs = [ActionId(input)].into_iter().collect();
             graph.synapses[i].priority = priority;
         }
-        let mut execution = GraphExecution::new(graph, |_| 0);
+        let mut execution = GraphExecution::new(graph, |_| Wave::default());
         assert_eq!(start_ready_actions(&mut execution, limits), ["a_stop_0"]);
         execution.fail_and_notify(ActionId(1));
         assert_eq!(start_ready_actions(&mut execution, limits), ["a_stopped_0"]);
@@ -671,13 +655,7 @@ mod tests {
     // rules/cluster §10.1
     #[test]
     fn completed_starts_of_a_cloned_group_are_notified_after_an_abort() {
-        let limits = ConcurrencyLimits {
-            exempts_stops: false,
-            may_queue: true,
-            batch: 0,
-            per_node: NodeLimit::Default(10),
-            migrations: None,
-        };
+        let limits = node_limit(NodeLimit::Default(10));
         let mut graph = walk(&["g_running n1", "a_notify n1", "b_start n1"]).graph;
         let running = &mut graph.synapses[0].action;
         (running.kind, running.task) = (
@@ -688,7 +666,7 @@ mod tests {
             dependent.inputs = [ActionId(1)].into_iter().collect();
         }
         graph.synapses[1].priority = 1_000_000;
-        let mut execution = GraphExecution::new(graph, |_| 0);
+        let mut execution = GraphExecution::new(graph, |_| Wave::default());
         let next = || {
             let aborted = Some(ABORT_ALL_PRIORITY);
             let action = execution.begin_next(&limits, aborted, |_| false, |_| Mono(0))?;
@@ -704,13 +682,7 @@ mod tests {
     // rules/cluster §9.2
     #[test]
     fn in_flight_actions_respect_limits() {
-        let none = ConcurrencyLimits {
-            exempts_stops: false,
-            may_queue: true,
-            batch: 0,
-            per_node: NodeLimit::Default(10),
-            migrations: None,
-        };
+        let none = node_limit(NodeLimit::Default(10));
         let all = ["a_start n1", "b_start n1", "c_stop n1", "d_start n2"];
         assert_eq!(start_ready_actions(&mut walk(&all), none).len(), 4);
         let batch = ConcurrencyLimits { batch: 2, ..none };

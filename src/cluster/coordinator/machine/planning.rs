@@ -97,7 +97,7 @@ impl CoordinatorMachine {
         {
             self.repeats.reset();
             self.probed_again.clear();
-            self.waves = Waves::default();
+            self.waves = Waves::settled(&request.cib);
             let transition = self.next_transition;
             return effects.push(Effect::Settled { transition });
         }
@@ -117,7 +117,7 @@ impl CoordinatorMachine {
         let configuration = request.cib.configuration();
         let relations = Relations::read(request.earlier.iter().chain(configuration));
         let deferred = self.find_deferred(request, &graph, &relations);
-        self.waves.update(plan, &graph, &request.outstanding);
+        self.waves.update(plan, request, &graph);
         effects.extend(describe_waits(&graph, &deferred, &request.outstanding).map(Effect::Log));
         let admitted = || graph.actions().filter(|it| !deferred.contains_key(&it.id));
         let is_beside_others = !request.outstanding.is_empty();
