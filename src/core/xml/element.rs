@@ -1,4 +1,4 @@
-//! A copy-on-write XML tree. An `Element` is a single pointer and is cheap to clone. Modifying an
+//! A copy-on-write XML tree. An `Element` is a pointer with a few bytes of hashes. Modifying an
 //! element copies it. If the element was reached through `children_mut` or a similar method, its
 //! ancestors are copied too. Everything else stays shared.
 //!
@@ -18,7 +18,7 @@ use super::{
 
 /// An XML element: tag, ordered attributes and child nodes.
 #[derive(Clone)]
-pub struct Element(Arc<Inner>);
+pub struct Element(Arc<Inner>, Keys);
 
 #[derive(Clone)]
 struct Inner {
@@ -26,27 +26,31 @@ struct Inner {
     values: Box<str>,
     nodes: Vec<Node>,
     line: u32,
-    id_hash: IdHash,
 }
 
-impl Inner {
-    fn hash_id(&mut self) {
-        let index = self.shape.position("id");
-        self.id_hash = IdHash::new(index.and_then(|index| Values(&self.values).nth(index)));
+/// A hash of an attribute's value, or of its absence.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct KeyHash(Option<u16>);
+
+impl KeyHash {
+    pub(crate) fn new(value: Option<&str>) -> Self {
+        use std::hash::BuildHasher as _;
+        Self(value.map(|it| foldhash::fast::FixedState::default().hash_one(it) as u16))
     }
 }
 
-/// A hash of the attribute `id`. It lets a search skip thousands of siblings without reading their
-/// attributes.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct IdHash(u32);
+/// The attributes by which the daemons search among thousands of siblings.
+const KEY_NAMES: [&str; 2] = ["id", "resource"];
 
-impl IdHash {
-    pub(crate) fn new(id: Option<&str>) -> Self {
-        use std::hash::BuildHasher as _;
-        Self(id.map_or(0, |id| {
-            foldhash::fast::FixedState::default().hash_one(id) as u32
-        }))
+/// The hashes of [`KEY_NAMES`]. They are stored in the parent's list, so a search reads no other memory.
+type Keys = [KeyHash; 2];
+
+impl Inner {
+    fn keys(&self) -> Keys {
+        KEY_NAMES.map(|name| {
+            let index = self.shape.position(name);
+            KeyHash::new(index.and_then(|index| Values(&self.values).nth(index)))
+        })
     }
 }
 
@@ -123,15 +127,14 @@ impl Element {
         nodes: Vec<Node>,
         line: u32,
     ) -> Self {
-        let mut inner = Inner {
+        let inner = Inner {
             shape,
             values,
             nodes,
             line,
-            id_hash: IdHash::default(),
         };
-        inner.hash_id();
-        Self(Arc::new(inner))
+        let keys = inner.keys();
+        Self(Arc::new(inner), keys)
     }
 
     /// Returns the element with an attribute added or changed.
@@ -191,8 +194,15 @@ impl Element {
         self.get("id")
     }
 
-    pub(crate) fn id_hash(&self) -> IdHash {
-        self.0.id_hash
+    pub(crate) fn id_hash(&self) -> KeyHash {
+        self.1[0]
+    }
+
+    /// Returns a test for `name="value"` that rejects most siblings cheaply.
+    pub(crate) fn attribute_test(name: &str, value: &str) -> impl Fn(&Element) -> bool {
+        let key = KEY_NAMES.iter().position(|it| *it == name);
+        let hash = KeyHash::new(Some(value));
+        move |it| key.is_none_or(|key| it.1[key] == hash) && it.get(name) == Some(value)
     }
 
     /// Whether there is such an attribute.
@@ -251,9 +261,15 @@ impl Element {
         self.children().find(|child| child.is(tag))
     }
 
+    /// Returns the child elements whose attribute `name` has this value.
+    pub fn children_with(&self, name: &str, value: &str) -> impl Iterator<Item = &Element> {
+        let matches = Self::attribute_test(name, value);
+        self.children().filter(move |child| matches(child))
+    }
+
     /// Returns the first child element with this tag and id.
     pub fn child_by_id(&self, tag: &str, id: &str) -> Option<&Element> {
-        let hash = IdHash::new(Some(id));
+        let hash = KeyHash::new(Some(id));
         self.children()
             .find(|child| child.id_hash() == hash && child.is(tag) && child.id() == Some(id))
     }
@@ -271,7 +287,7 @@ impl Element {
 
     /// Finds the first element with this id in document order, starting with this one.
     pub fn find_id(&self, id: &str) -> Option<&Element> {
-        let hash = IdHash::new(Some(id));
+        let hash = KeyHash::new(Some(id));
         self.descendants()
             .find(|element| element.id_hash() == hash && element.id() == Some(id))
     }
@@ -325,11 +341,7 @@ impl Element {
                     for (at, old) in Values(&self.0.values).enumerate() {
                         push_value(&mut values, if at == index { value } else { old });
                     }
-                    let inner = self.inner();
-                    inner.values = values.into();
-                    if name == "id" {
-                        inner.hash_id();
-                    }
+                    self.inner().values = values.into();
                 }
             }
             None => {
@@ -339,10 +351,10 @@ impl Element {
                 push_value(&mut values, value);
                 inner.values = values.into();
                 inner.shape = inner.shape.with_attribute(name);
-                if name == "id" {
-                    inner.hash_id();
-                }
             }
+        }
+        if KEY_NAMES.contains(&name) {
+            self.1 = self.0.keys();
         }
     }
 
@@ -360,7 +372,7 @@ impl Element {
         }
         inner.values = values.into();
         inner.shape = inner.shape.without_attribute(index);
-        inner.hash_id();
+        self.1 = self.0.keys();
         true
     }
 
@@ -381,7 +393,7 @@ impl Element {
             inner.shape = other.0.shape.with_tag(&inner.shape.tag);
         }
         inner.values = other.0.values.clone();
-        inner.id_hash = other.0.id_hash;
+        self.1 = other.1;
     }
 
     /// Returns a copy without child nodes.
@@ -603,6 +615,16 @@ mod tests {
             assert!(parent.child_by_id("a", "new").is_some() && parent.find_id("new").is_some());
             assert!(parent.child_by_id("a", "old").is_none());
         }
+    }
+
+    #[test]
+    fn children_are_found_by_a_changed_attribute_among_many() {
+        let child = |n: usize| Element::new("a").with("resource", n.to_string());
+        let mut parent = Element::new("p").with_children((0..100_000).map(child));
+        parent.at_mut(&[7]).unwrap().set("resource", "8");
+        parent.at_mut(&[9]).unwrap().unset("resource");
+        let count = |value| parent.children_with("resource", value).count();
+        assert_eq!(["6", "7", "8", "9"].map(count), [1, 0, 2, 0]);
     }
 
     fn sample() -> Element {

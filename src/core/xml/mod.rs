@@ -17,7 +17,7 @@ pub mod write;
 pub mod xpath;
 
 pub use characters::forbidden;
-pub(crate) use element::IdHash;
+pub(crate) use element::KeyHash;
 pub use element::{Element, Node};
 pub use id::{id_of, is_id};
 pub use read::{Limits, ReadError, parse};

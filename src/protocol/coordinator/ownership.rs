@@ -288,6 +288,14 @@ pub fn owners_on<'a>(cib: &'a Cib, node_id: &'a str) -> impl Iterator<Item = Own
     owners(cib).filter(move |owner| owner.node_id() == node_id)
 }
 
+/// The entries of one resource.
+pub fn owners_of<'a>(cib: &'a Cib, resource: &str) -> impl Iterator<Item = OwnershipEntry<'a>> {
+    let entries = section(cib).into_iter();
+    entries
+        .flat_map(move |it| it.children_with("resource", resource))
+        .map(OwnershipEntry)
+}
+
 /// The entry of one resource on one node.
 pub fn find<'a>(cib: &'a Cib, node_id: &str, resource: &str) -> Option<OwnershipEntry<'a>> {
     section(cib)?

@@ -45,17 +45,17 @@ impl<'a> OwnershipCheck<'a> {
         };
         let target = action.meta("migrate_target");
         let competes = |owner: &OwnershipEntry<'_>| {
-            let is_same = match is_counted {
-                true => owner.base_resource() == rsc.id.base(),
-                false => owner.resource() == rsc.id.as_str(),
-            };
-            is_same
-                && owner.node_id() != &*node.uuid
+            owner.node_id() != &*node.uuid
                 && Some(owner.node()) != target
                 && (!promotes || owner.is_promoted())
                 && self.applies(cib, *owner)
         };
-        let others: Vec<OwnershipEntry<'a>> = ownership::owners(cib).filter(competes).collect();
+        let others: Vec<OwnershipEntry<'a>> = match is_counted {
+            true => (ownership::owners(cib).filter(|it| it.base_resource() == rsc.id.base()))
+                .filter(competes)
+                .collect(),
+            false => (ownership::owners_of(cib, rsc.id.as_str()).filter(competes)).collect(),
+        };
         match limit.is_some_and(|limit| others.len() >= limit) {
             true => others,
             false if action.task == Verb::Start => self.predecessors(cib, action),

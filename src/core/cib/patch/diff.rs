@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     terms::text,
-    xml::{Element, IdHash, Node},
+    xml::{Element, KeyHash, Node},
 };
 
 /// Returns the changes, ignoring attribute order.
@@ -299,9 +299,9 @@ struct SiblingCounts<'a> {
 impl<'a> SiblingCounts<'a> {
     /// Counts at least the siblings that matter for `wanted`.
     fn for_keys(nodes: &'a [Node], wanted: &BTreeSet<ElementKey<'_>>) -> Self {
-        let hashes: Option<BTreeSet<IdHash>> = wanted
+        let hashes: Option<BTreeSet<KeyHash>> = wanted
             .iter()
-            .map(|(_, id)| id.map(|_| IdHash::new(*id)))
+            .map(|(_, id)| id.map(|_| KeyHash::new(*id)))
             .collect();
         let matters = |it: &&Element| {
             hashes

@@ -2,7 +2,7 @@
 //! `/cib/status/node_state[@id='1']`. They are evaluated without numbering the document.
 
 use super::{
-    super::{Element, IdHash},
+    super::Element,
     Match,
     parse::{Axis, Comparison, Expr, Function, NodeTest, Step},
 };
@@ -59,12 +59,8 @@ fn is_simple_step(step: &Step) -> bool {
 /// Like `matches_step`, for many siblings: a leading `[@name='value']` rejects most of them cheaply.
 fn step_matcher(step: &Step) -> impl Fn(&Element) -> bool {
     let required = step.predicates.first().and_then(attribute_equality);
-    let hash = required.and_then(|(name, value)| (name == "id").then(|| IdHash::new(Some(value))));
-    move |element| {
-        hash.is_none_or(|hash| element.id_hash() == hash)
-            && required.is_none_or(|(name, value)| element.get(name) == Some(value))
-            && matches_step(element, step)
-    }
+    let required = required.map(|(name, value)| Element::attribute_test(name, value));
+    move |element| required.as_ref().is_none_or(|test| test(element)) && matches_step(element, step)
 }
 
 /// Returns the name and value in `@name='value'`.
