@@ -44,6 +44,8 @@ pub(crate) struct GuardState {
     plan: StopPlan,
     /// Derived from the three fields above, because every message needs it.
     short_leased: BTreeMap<RscId, ShortLeased>,
+    /// The plan's resources that have a short lease, whether or not they run.
+    planned_short_leases: BTreeSet<RscId>,
     /// Whether the daemon has not held a lease yet. Until it does, it does not know when the
     /// previous daemon's lease ends.
     is_daemon_new: bool,
@@ -258,6 +260,10 @@ impl GuardState {
             let earlier = self.plan.remove(&rsc);
             self.plan
                 .extend(step.map(|it| (rsc.clone(), it.merged_after(earlier.as_ref()))));
+            match (self.plan.get(&rsc)).and_then(|it| it.undertaking.short_lease_ms) {
+                Some(_) => self.planned_short_leases.insert(rsc.clone()),
+                None => self.planned_short_leases.remove(&rsc),
+            };
             self.update_short_leased(&rsc);
         }
     }
@@ -323,15 +329,11 @@ impl GuardState {
         self.short_leased.iter().take_while(move |_| applies)
     }
 
-    fn plans_short_lease(&self) -> bool {
-        (self.plan.values()).any(|step| step.undertaking.short_lease_ms.is_some())
-    }
-
     /// Returns what the gate must enforce, or `None` if no resource has a short lease.
     pub(crate) fn gate_target(&self) -> Option<GateTarget> {
         let all = || self.short_lease_resources();
         let lease_ms = all().map(|(_, it)| it.lease_ms).min();
-        self.plans_short_lease().then(|| GateTarget {
+        (!self.planned_short_leases.is_empty()).then(|| GateTarget {
             addresses: all()
                 .filter_map(|(id, it)| Some((id.clone(), it.ips.clone()?)))
                 .collect(),
