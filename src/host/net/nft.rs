@@ -78,8 +78,18 @@ impl Nft {
         self.run(args, None).await
     }
 
+    /// Runs one command per line, each on its own, and returns the output of those that succeed.
+    ///
+    /// # Errors
+    /// Fails if `nft` cannot run.
+    pub async fn query_each(&self, options: &[&str], lines: String) -> Result<String, NftError> {
+        // With `-f`, all `list` commands would share the cache of the last one.
+        self.run(&[options, &["-i"]].concat(), Some(lines)).await
+    }
+
     async fn run(&self, args: &[&str], input: Option<String>) -> Result<String, NftError> {
-        let spec = ProcessSpec::new(&self.program).env("LC_ALL", "C");
+        // `nft -i` would write its history to the home directory.
+        let spec = (ProcessSpec::new(&self.program).env("LC_ALL", "C")).env("HOME", "/dev/null");
         let mut spec = args.iter().fold(spec, |spec, arg| spec.arg(*arg));
         spec.timeout = Some(NFT_TIMEOUT);
         spec.stdin = input.map(String::into_bytes);

@@ -348,6 +348,23 @@ fn every_scheduler_works_with_ipv4_and_ipv6() {
 }
 
 #[test]
+fn tables_that_are_installed_together_are_recognized_one_by_one() {
+    in_new_namespace(|| async {
+        let plane = plane().await;
+        let tables = Vec::from_iter((1..=20).map(|port| Table {
+            name: format!("port{port}"),
+            fronts: vec![Frontend::Address(VIP.parse().unwrap(), port)],
+            ..table(&[1, 1])
+        }));
+        let installed = futures_util::future::join_all(tables.iter().map(|it| plane.install(it)));
+        assert!(installed.await.into_iter().all(Result::unwrap));
+        for table in &tables {
+            assert!(plane.is_installed(table).await.unwrap(), "{}", table.name);
+        }
+    });
+}
+
+#[test]
 fn external_changes_are_detected_and_repaired() {
     in_new_namespace(|| async {
         let plane = plane().await;

@@ -2,7 +2,7 @@
 //! all changes that have arrived in the meantime. Listings stay valid until the kernel reports a
 //! transaction, so monitors normally start no process.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{MutexGuard, PoisonError};
 
 use netlink_packet_netfilter::NetfilterProtoFamily;
@@ -11,6 +11,9 @@ use tokio::sync::{Mutex, oneshot};
 use super::text::Family;
 use crate::net::nf_tables::NfTables;
 use crate::net::nft::{Nft, NftError};
+
+/// They omit counters and set elements, which change without a transaction.
+const LIST_OPTIONS: [&str; 3] = ["-s", "-t", "-n"];
 
 type TableId = (Family, String);
 type Script = (String, oneshot::Sender<Result<(), NftError>>);
@@ -113,10 +116,18 @@ impl NftBatcher {
         {
             cache.tables.clear();
         }
+        let mut missing = BTreeSet::from_iter(requests.iter().map(|it| &it.0));
+        missing.retain(|table| !cache.tables.contains_key(table));
+        for table in missing.extract_if(.., |it| lacks_table(&mut cache.netlink, it)) {
+            cache.tables.insert(table.clone(), None);
+        }
+        if missing.len() > 1 {
+            cache.tables.extend(self.list_together(&missing).await);
+        }
         for (table, response) in requests {
             let listed = match cache.tables.get(&table) {
                 Some(listed) => Ok(listed.clone()),
-                None => self.list_uncached(&mut cache.netlink, &table).await,
+                None => self.list_alone(&table).await,
             };
             cache
                 .tables
@@ -125,24 +136,41 @@ impl NftBatcher {
         }
     }
 
-    /// One run per table, because `nft list ruleset` takes time quadratic in the number of tables.
-    async fn list_uncached(
-        &self,
-        netlink: &mut NfTables,
-        (family, name): &TableId,
-    ) -> Result<Option<String>, NftError> {
-        let protocol = match family {
-            Family::V4 => NetfilterProtoFamily::IPv4,
-            Family::V6 => NetfilterProtoFamily::IPv6,
+    /// Returns the tables that one run could list; [`Self::list_alone`] tells why another failed.
+    /// `nft list ruleset` would take time quadratic in the number of tables.
+    async fn list_together(&self, tables: &BTreeSet<&TableId>) -> Vec<(TableId, Option<String>)> {
+        let title = |(family, name): &TableId| format!("table {} {name}", family.keyword());
+        let lines = tables.iter().map(|it| format!("list {}\n", title(it)));
+        let output = self.program.query_each(&LIST_OPTIONS, lines.collect());
+        let output = output.await.unwrap_or_default();
+        let listings = (output.split_inclusive("\n}\n")).filter(|it| it.ends_with("\n}\n"));
+        let by_title: BTreeMap<&str, &str> = listings
+            .filter_map(|it| Some((it.split_once(" {")?.0, it)))
+            .collect();
+        let listed = |it: &&TableId| {
+            let listing = *by_title.get(title(it).as_str())?;
+            Some(((*it).clone(), Some(listing.to_owned())))
         };
-        if netlink.lacks_table(protocol, name) {
-            return Ok(None);
-        }
-        // The options omit counters and set elements, which change without a transaction.
-        let args = ["-s", "-t", "-n", "list", "table", family.keyword(), name];
+        tables.iter().filter_map(listed).collect()
+    }
+
+    async fn list_alone(&self, (family, name): &TableId) -> Result<Option<String>, NftError> {
+        let args = [
+            &LIST_OPTIONS[..],
+            &["list", "table", family.keyword(), name],
+        ]
+        .concat();
         match self.program.query(&args).await {
             Err(error) if error.is_absent() => Ok(None),
             listed => listed.map(Some),
         }
     }
+}
+
+fn lacks_table(netlink: &mut NfTables, (family, name): &TableId) -> bool {
+    let protocol = match family {
+        Family::V4 => NetfilterProtoFamily::IPv4,
+        Family::V6 => NetfilterProtoFamily::IPv6,
+    };
+    netlink.lacks_table(protocol, name)
 }
