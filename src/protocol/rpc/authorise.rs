@@ -123,7 +123,7 @@ pub fn authorise(
             ", or grant it a role that reads /cib and has no deny permissions".into(),
         ),
         RequiredPermission::WriteStatus => deny(
-            "the request changes the CIB status section",
+            "the request needs write access to the CIB status section",
             ", or grant it a role that writes /cib/status and has no deny permissions".into(),
         ),
         RequiredPermission::Administrator => deny(
