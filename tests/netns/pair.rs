@@ -539,7 +539,7 @@ fn starts_from_nothing() {
     pair.await_status("host1", "peer host2 is backup");
     pair.succeeds(
         "host1",
-        r"systole pair --check /run/new.conf && touch '/run/s\ck'",
+        r"systole pair --check /run/new.conf | grep -x '/run/new.conf can be used' && touch '/run/s\ck'",
     );
     pair.await_master("host2");
 

@@ -211,7 +211,7 @@ fn run(shell: &mut Shell, args: &PairArgs) -> Result<(), Failure> {
     }
     file::check(&imported)?;
     if is_test {
-        return Ok(());
+        return shell.print_line(&format!("{} can be used", options.file));
     }
     options.accepted = file::problems(&imported).map(file::key).collect();
     let removed = match saved.is_some() {
