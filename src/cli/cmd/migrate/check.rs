@@ -52,7 +52,7 @@ pub(super) fn require(condition: &str, why: &str) -> String {
 fn has_pacemaker() -> String {
     require(
         "[ -x /usr/sbin/pacemakerd ] && ! [ /usr/sbin/cibadmin -ef /usr/sbin/systole ]",
-        "Pacemaker's own packages are not installed",
+        "Pacemaker's own packages are not installed; install pacemaker and pacemaker-cli-utils",
     )
 }
 

@@ -113,7 +113,14 @@ fn run(shell: &mut Shell, args: &MigrateArgs) -> Result<(), Failure> {
     } else {
         ""
     };
-    shell.print_line(&format!("{target:?} runs the cluster{mode}"))
+    shell.print_line(&format!("{target:?} runs the cluster{mode}"))?;
+    if target == Stack::Systole {
+        shell.print_line(
+            "See `systole crm status`. Pacemaker's tools, crmsh and pcs cannot connect until you \
+             install systole-pacemaker-tools.\nTo go back: `systole migrate --undo`.",
+        )?;
+    }
+    Ok(())
 }
 
 /// Returns what remains to be done. Changes nothing.
