@@ -23,9 +23,9 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
             kind: "slow-failover",
             what: format!("failover of {resource} is delayed by {}", readable(ms)),
             object: resource,
-            why: "The resource cannot be stopped by killing its processes, so recovery waits for \
-             the stop timeouts of the resource and its dependents. A watchdog or a fence device \
-             would shorten the wait.",
+            why: "Recovery waits for the stop timeouts of the resource and its dependents. A \
+             watchdog or a fence device would shorten the wait. So would the meta attribute \
+             stop-grace, for a service that may be killed early.",
             command: "crm drill --all-single-failures      (shows each service's failover time)"
                 .into(),
         }),
