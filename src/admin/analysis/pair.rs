@@ -273,7 +273,7 @@ pub fn problems(cib: &Cib, facts: &Facts) -> Vec<PairProblem> {
                 peer,
                 &id,
                 format!("{id}: {text}"),
-                "crm status      (on that host)".into(),
+                "crm status      (on that host, if it is up)".into(),
             );
         }
     }
