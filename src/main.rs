@@ -20,12 +20,14 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[command(
     name = "systole",
     version,
-    after_help = "Examples:\n  systole demo                                          see a failover on \
-         this machine\n  systole init --name host1 --address 192.0.2.11:5405   create a \
-         cluster\n  systole token                                         create a join token\n  \
-         systole join --name host2 --address 192.0.2.12:5405 TOKEN\n  systole \
-         daemon                                        run this node\n  systole crm \
-         status                                    show the cluster status\n\nExit codes are \
+    after_help = "Examples:\n  \
+         systole demo            see a failover on this machine\n  \
+         systole init            create a cluster\n  \
+         systole token --short   print a join token\n  \
+         systole join TOKEN      join the cluster\n  \
+         systole crm status      show the cluster status\n  \
+         systole crm service add web --unit nginx.service --ip 192.0.2.100/24\n\n\
+         Exit codes are \
          those of Pacemaker's tools: 0 success, 64 usage error, 78 configuration error,\n105 no \
          such object, 106 no quorum."
 )]

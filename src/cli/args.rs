@@ -57,7 +57,8 @@ pub(crate) const CRM_GROUPS: &CommandGroups = &[
     disable_help_subcommand = true,
     infer_subcommands = true,
     after_help = "Without a command, opens an interactive shell with completion and \
-         history.\n\nExamples:\n  crm status\n  crm configure primitive vip ocf:systole:IPaddr2 \
+         history.\n\nExamples:\n  crm status\n  crm service add web --unit nginx.service --ip 192.0.2.100/24\n  \
+         crm configure primitive vip ocf:systole:IPaddr2 \
          params ip=10.0.0.10 op monitor interval=10s\n  crm configure load update web.crm\n  crm \
          resource move vip node2\n  crm explain vip"
 )]
