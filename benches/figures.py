@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""figures.py PROGRAM [WORD]: measures each row of docs/performance.md that ends in a command, and rewrites its result.
+"""figures.py PROGRAM [WORD]: runs the commands in the tables of docs/performance.md, and rewrites their results.
 
-PROGRAM is the packaged binary. WORD selects the rows that contain it. Needs root, keepalived and an idle machine.
+PROGRAM is the packaged binary. WORD selects the commands that contain it. Needs root, keepalived and an idle machine.
+
+A table has its commands in the last column or the last row. Its headings are the names of their results.
 """
 
 import json
@@ -12,40 +14,61 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs/performance.md"
-ROW = re.compile(r"^\| ([^|]+) \|[^|]*\| `((?:demo|run\.py) [^`]+)` \|$", re.MULTILINE)
+TABLE = re.compile(r"(?:^\|.*\|\n)+", re.MULTILINE)
+
+Cells = list[list[str]]
 
 
-def demo(program: str, words: list[str]) -> str:
+def demo(program: str, words: list[str]) -> dict[str, str]:
     """Returns the figures of `systole demo`, which fails if two nodes held the address."""
     result = json.loads(subprocess.check_output([program, "demo", *words, "--json"]))
-    if result["idle"]:
-        return ", ".join(f"{it['cpu_percent']:.1f} % and {it['pss_kib'] / 1024:.0f} MiB" for it in result["idle"])
-    return "{min:.0f} / {median:.0f} / {max:.0f} ms".format(**(result["cold_start_ms"] or result["outage_ms"]))
+    times = result["cold_start_ms"] or result["outage_ms"]
+    return {"Median outage": f"{times['median']:,.0f} ms", "Longest outage": f"{times['max']:,.0f} ms"}
 
 
-def addresses(program: str, words: list[str]) -> str:
-    """Returns the results of benches/addresses/run.py, one line for each program."""
-    command = [sys.executable, "-B", str(ROOT / "benches/addresses/run.py"), words[0], program, *words[1:]]
-    text = subprocess.check_output(command, text=True).replace(f"{program}: ", "")
-    return "<br>".join(re.sub(r"; first to last address median 0, p95 0, max 0 ms|, p95 \d+", "", text).splitlines())
+def addresses(program: str, words: list[str]) -> dict[str, str]:
+    """Returns the results of benches/addresses/run.py for the program, unless the command names keepalived."""
+    scenario, *options = words
+    programs = [] if "keepalived" in options else [program]
+    command = [sys.executable, "-B", str(ROOT / "benches/addresses/run.py"), scenario, *programs, *options]
+    return dict(re.findall(r"^  (.+): (.+)$", subprocess.check_output(command, text=True), re.MULTILINE))
+
+
+def transpose(cells: Cells) -> Cells:
+    """Swaps rows and columns."""
+    return [list(it) for it in zip(*cells, strict=True)]
+
+
+def measure(program: str, word: str, cells: Cells, failures: list[str]) -> Cells:
+    """Fills in the rows whose command contains the word."""
+    if cells[-1][0] == "Command":
+        return transpose(measure(program, word, transpose(cells), failures))
+    headings, *rows = cells
+    for row in (it for it in rows if word in it[-1]):
+        tool, *words = row[-1].strip("`").split()
+        try:
+            results = {"demo": demo, "run.py": addresses}[tool](program, words)
+            row[1:-1] = [results[it.strip("`")] for it in headings[1:-1]]
+        except (subprocess.CalledProcessError, KeyError) as error:
+            failures.append(f"figures: {row[-1]} failed, so its results are unchanged: {error!r}")
+            continue
+        print(" | ".join(row), flush=True)
+    return cells
 
 
 def main() -> str | None:
-    """Saves the page after each row, and returns the failures."""
+    """Saves the page after each table, and returns the failures."""
     if len(sys.argv) not in (2, 3) or not Path(sys.argv[1]).is_file():
         return __doc__
-    program, failures = str(Path(sys.argv[1]).resolve()), []
-    rows = [it for it in ROW.finditer(PAGE.read_text()) if "".join(sys.argv[2:]) in it[0]]
-    for row in rows:
-        tool, *words = row[2].split()
-        try:
-            result = (demo if tool == "demo" else addresses)(program, words)
-        except subprocess.CalledProcessError:
-            failures.append(f"figures: `{row[2]}` failed; its row is unchanged")
-            continue
-        print(f"{row[1]}: {result}", flush=True)
-        PAGE.write_text(PAGE.read_text().replace(row[0], f"| {row[1]} | {result} | `{row[2]}` |"))
-    return "\n".join(failures) or (None if rows else "figures: no row contains that word")
+    program, word = str(Path(sys.argv[1]).resolve()), "".join(sys.argv[2:])
+    failures: list[str] = []
+    tables = [it for it in TABLE.findall(PAGE.read_text()) if word in it]
+    for table in tables:
+        head, rule, *body = table.splitlines()
+        cells = [[it.strip() for it in line.split("|")[1:-1]] for line in (head, *body)]
+        head, *body = (f"| {' | '.join(row)} |" for row in measure(program, word, cells, failures))
+        PAGE.write_text(PAGE.read_text().replace(table, "\n".join([head, rule, *body, ""])))
+    return "\n".join(failures) or (None if tables else "figures: no command contains that word")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
-"""Prints the median time of each feature in ms. `run.py features` runs it on a node, whose configuration it changes."""
+"""Prints the median time of each feature in seconds, as JSON. `run.py features` runs it on a node, whose configuration it changes."""
 
+import json
 import statistics
 import subprocess
 import time
@@ -8,7 +9,8 @@ import urllib.request
 RUNS = 3
 # The calls of a group run in turn, so that each finds the state that it expects.
 GROUPS = [
-    ["crm status"],
+    ["crm_attribute -l reboot -n load -v 1", "attrd_updater -Q -n load", "crm_attribute -l reboot -n load -D"],
+    ["crm status", "crm_resource --locate -r d1", "crm_mon --output-as=xml", "cibadmin -Q"],
     ["crm service list", "crm service problems"],
     ["crm explain d1", "crm explain node h2"],
     ["crm configure show", "crm verify load.crm", "crm apply -f load.crm --dry-run --force"],
@@ -26,11 +28,11 @@ GROUPS = [
 
 
 def call(line: str) -> float:
-    """Returns the time of a command or request in ms, after the cluster has settled."""
+    """Returns the time of a command or request, after the cluster has settled."""
     subprocess.run(["systole", "crm_resource", "--wait"], check=True, capture_output=True)
     began = time.monotonic()
-    if line.startswith("crm "):
-        result = subprocess.run(line.split(), check=False, capture_output=True, text=True)
+    if line[0].islower():
+        result = subprocess.run(["systole", *line.split()], check=False, capture_output=True, text=True)
         # The doctor's exit code is the severity of its findings.
         if result.returncode > 2 * (line == "crm doctor"):
             raise RuntimeError(f"{line}: {result.stderr}")
@@ -39,11 +41,13 @@ def call(line: str) -> float:
         request = urllib.request.Request(f"http://localhost:9664{path}", "".join(body).encode() or None, method=method)
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
             response.read()
-    return 1000 * (time.monotonic() - began)
+    return time.monotonic() - began
 
 
 if __name__ == "__main__":
+    medians: dict[str, float] = {}
     for group in GROUPS:
         rounds = [[call(line) for line in group] for _ in range(RUNS)]
         for line, times in zip(group, zip(*rounds, strict=True), strict=True):
-            print(f"{statistics.median(times):8.0f} {line}", flush=True)
+            medians[line.split(" {")[0]] = statistics.median(times)
+    print(json.dumps(medians))

@@ -15,6 +15,13 @@ mkdir -p /run/resource-agents /var/lib/systole $1; mount --bind $1 /var/lib/syst
 """
 # The guard runs under the name of the binary's file, which may be any.
 DAEMONS = "^[^ ]* (daemon|guard)( |$)"
+# The results of a scenario by name, with their units.
+Measures = dict[str, str]
+
+
+def in_ms(seconds: float) -> str:
+    """Formats a time."""
+    return f"{1000 * seconds:,.0f} ms"
 
 
 def ip(commands: str) -> None:

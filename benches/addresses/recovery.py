@@ -10,7 +10,16 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from hosts import DAEMONS, Host, await_online, configure, form_cluster, wait
+from hosts import (
+    DAEMONS,
+    Host,
+    Measures,
+    await_online,
+    configure,
+    form_cluster,
+    in_ms,
+    wait,
+)
 
 # A service that is one process. Its action ACTION waits while the file `hold.GROUP.ACTION` exists.
 AGENT = """#!/bin/bash
@@ -71,9 +80,9 @@ def kill(host: Host) -> Callable[[], None]:
     return lambda: os.kill(pid, signal.SIGKILL)
 
 
-def medians(series: dict[str, list[float]]) -> str:
+def medians(series: dict[str, list[float]]) -> Measures:
     """Formats named series of times."""
-    return ", ".join(f"{name} {1000 * statistics.median(times):.0f} ms" for name, times in series.items())
+    return {name: in_ms(statistics.median(times)) for name, times in series.items()}
 
 
 def hold(host: Host, action: str, count: int) -> None:
@@ -93,37 +102,39 @@ def hold(host: Host, action: str, count: int) -> None:
     time.sleep(2)
 
 
-def busy(args: Namespace, hosts: list[Host]) -> str:
+def busy(args: Namespace, hosts: list[Host]) -> Measures:
     """Time until a service starts again during --count unrelated, unending actions of the kind --during."""
     prepare(hosts, "60s")
     first, _, victim = hosts[:3]
     if args.during:
         hold(first, args.during, args.count)
-    times: dict[str, list[float]] = {"move": [], "failure": [], "node loss": []}
+    times: dict[str, list[float]] = {"Move": [], "Failure": [], "Node loss": []}
     for _ in range(args.rounds):
         for node in ("h2", "h3"):
             change = f"""systole cibadmin -M -X '<rsc_location id="home" node="{node}"/>'"""
-            times["move"].append(delay(first, partial(first.run, change), f"web start {node}"))
-            if times["move"][-1] == float("inf"):
-                return "no move within 70 s"
-        times["failure"].append(delay(first, kill(victim), "web start"))
-        times["node loss"].append(delay(first, victim.power_off, "web start h2"))
+            times["Move"].append(delay(first, partial(first.run, change), f"web start {node}"))
+            if times["Move"][-1] == float("inf"):
+                raise TimeoutError("no move within 70 s")
+        times["Failure"].append(delay(first, kill(victim), "web start"))
+        times["Node loss"].append(delay(first, victim.power_off, "web start h2"))
         delay(first, victim.power_on, "web start h3")
         await_online(first, victim)
     return medians(times)
 
 
-def notice(args: Namespace, hosts: list[Host]) -> str:
+def notice(args: Namespace, hosts: list[Host]) -> Measures:
     """Time until the recovery of a killed process and a deleted address begins, with a monitor every 60 s."""
     prepare(hosts, "60s")
     host = hosts[2]
     vip = f"primitive vip ocf:systole:IPaddr2 params ip={ADDRESS} op monitor interval=60s"
     configure(host, f"{vip}\ncolocation with inf: vip web\norder before Mandatory: vip web")
     host.run("systole crm_resource --wait")
-    times: dict[str, list[float]] = {"process": [], "address": []}
+    times: dict[str, list[float]] = {"Killed process": [], "Deleted address": []}
     for _ in range(args.rounds):
-        times["process"].append(delay(host, kill(host), "web stop"))
-        times["address"].append(delay(host, lambda: host.run(f"ip address del {ADDRESS}/16 dev eth1"), "web stop"))
+        times["Killed process"].append(delay(host, kill(host), "web stop"))
+        times["Deleted address"].append(delay(host, lambda: host.run(f"ip address del {ADDRESS}/16 dev eth1"), "web stop"))
+        # Repeated failures would move the service.
+        host.run("crm -w resource cleanup")
     return medians(times)
 
 
@@ -137,7 +148,7 @@ def footprint(host: Host) -> str:
     return f"{host.usage(DAEMONS)[1]:.0f} MiB, {descriptors} descriptors, {cgroups} cgroups, {disk} MiB on disk"
 
 
-def churn(args: Namespace, hosts: list[Host]) -> str:
+def churn(args: Namespace, hosts: list[Host]) -> Measures:
     """Memory, descriptors, cgroups and data size during --seconds of moves and failures."""
     prepare(hosts, "10s")
     # The default limits on stored scheduler inputs would be reached only after hours.
@@ -149,7 +160,7 @@ def churn(args: Namespace, hosts: list[Host]) -> str:
             change = f"""systole cibadmin -M -X '<rsc_location id="home" node="{host.name}"/>'"""
             moved = delay(host, partial(host.run, change), f"web monitor {host.name}")
             if moved + delay(host, kill(host), "web start") == float("inf"):
-                return f"no recovery in round {rounds}"
+                raise TimeoutError(f"no recovery in round {rounds}")
             rounds += 1
         print(f"{rounds} rounds: " + "; ".join(map(footprint, hosts[:2])), flush=True)
-    return f"{rounds} moves and as many failures"
+    return {"Moves": str(rounds), "Failures": str(rounds)}

@@ -5,6 +5,7 @@ Each PROGRAM is a release build of Systole, or `keepalived`; they are measured i
 """
 
 import argparse
+import json
 import os
 import random
 import re
@@ -24,10 +25,12 @@ from client import Client
 from hosts import (
     DAEMONS,
     Host,
+    Measures,
     await_online,
     configure,
     create_hosts,
     form_cluster,
+    in_ms,
     ip,
     wait,
 )
@@ -94,12 +97,6 @@ def start_load(args: Namespace, host: Host) -> None:
     host.run("".join("setsid sh -c 'while :; do :; done' & " for _ in range(args.busy * (os.cpu_count() or 1))))
 
 
-def summary(seconds: list[float]) -> str:
-    """Formats a series of times."""
-    ms = sorted(1000 * it for it in seconds)
-    return f"median {statistics.median(ms):.0f}, p95 {ms[len(ms) * 95 // 100]:.0f}, max {ms[-1]:.0f} ms"
-
-
 def choose_victim(args: Namespace, hosts: list[Host]) -> Host:
     """Moves the address to a node with the requested role."""
     leader = re.findall(r"Current DC: (\w+)", hosts[0].run("systole crm_mon -1"))[0]
@@ -124,7 +121,7 @@ def fail_over(args: Namespace, client: Client, victim: Host) -> tuple[float, flo
     return client.outage(), max(announcements()) - min(announcements()), client.moves() > 1
 
 
-def failover(args: Namespace, hosts: list[Host]) -> str:
+def failover(args: Namespace, hosts: list[Host]) -> Measures:
     """Outage after a fault of the host that has --count addresses."""
     prepare(args, hosts)
     is_cluster = not args.pair
@@ -150,13 +147,17 @@ def failover(args: Namespace, hosts: list[Host]) -> str:
             time.sleep(9)
     outages, spreads, overlaps = map(list, zip(*rounds, strict=True))
     holder = hosts[client.echoes[-1][1] - 1]
-    return (
-        f"outage {summary(outages)}; first to last address {summary(spreads)}; two hosts answered in {sum(overlaps)} "
-        f"of {args.rounds} rounds; {len(holder.processes(EVERYTHING))} processes, {holder.usage(EVERYTHING)[1]:.0f} MiB"
-    )
+    return {
+        "Median outage": in_ms(statistics.median(outages)),
+        "Longest outage": in_ms(max(outages)),
+        "First to last address": in_ms(statistics.median(spreads)),
+        "Rounds with two hosts": f"{sum(overlaps)} of {args.rounds}",
+        "Processes": str(len(holder.processes(EVERYTHING))),
+        "Memory": f"{holder.usage(EVERYTHING)[1]:.0f} MiB",
+    }
 
 
-def servers(args: Namespace, hosts: list[Host]) -> str:
+def servers(args: Namespace, hosts: list[Host]) -> Measures:
     """Time until --count virtual servers with five real servers each answer the last host.
 
     keepalived needs IPVS.
@@ -188,10 +189,10 @@ def servers(args: Namespace, hosts: list[Host]) -> str:
     script = f"for p in $(seq 1000 {999 + args.count}); do : < /dev/tcp/{address(0)}/$p || exit; done; echo served"
     wait("the address", lambda: address(0) in Path(f"/proc/{hosts[0].pid}/net/fib_trie").read_text(), 200)
     wait("all ports", lambda: client.run(f"timeout 20 bash -c '{script}'", check=False) == "served\n", 200, 0.2)
-    return f"serving after {time.monotonic() - began:.1f} s, of which {imported:.1f} s to load the file"
+    return {"Serving after": f"{time.monotonic() - began:.1f} s", "Loading the file": f"{imported:.1f} s"}
 
 
-def starts(args: Namespace, hosts: list[Host]) -> str:
+def starts(args: Namespace, hosts: list[Host]) -> Measures:
     """CPU time of daemons and guards to start --count ocf:heartbeat:Dummy resources."""
     prepare(args, hosts)
     agents_before = sum(it.usage(DAEMONS, children=True)[0] for it in hosts)
@@ -205,14 +206,14 @@ def starts(args: Namespace, hosts: list[Host]) -> str:
     took = time.monotonic() - began
     agents = sum(it.usage(DAEMONS, children=True)[0] for it in hosts) - agents_before
     mib = max(it.usage(DAEMONS)[1] for it in hosts)
-    return f"{took:.1f} s; {used:.1f} CPU seconds in the daemons and {agents:.1f} in the agents; up to {mib:.0f} MiB"
+    return {"Time": f"{took:.1f} s", "Daemons' CPU": f"{used:.1f} s", "Agents' CPU": f"{agents:.1f} s", "Memory": f"{mib:.0f} MiB"}
 
 
-def scale(args: Namespace, hosts: list[Host]) -> str:
+def scale(args: Namespace, hosts: list[Host]) -> Measures:
     """Stability and cost of --nodes with --count resources for --seconds, then the loss of an address's node."""
     began = time.monotonic()
     form_cluster(hosts)
-    print(f"formed in {time.monotonic() - began:.0f} s", flush=True)
+    formed = time.monotonic()
     hook = hosts[0].directory / "fence"
     hook.write_text(POWER_HOOK)
     hook.chmod(0o755)
@@ -222,7 +223,7 @@ def scale(args: Namespace, hosts: list[Host]) -> str:
     text += f"primitive vip ocf:systole:IPaddr2 params ip={address(0)} op monitor interval=10s\n"
     configure(hosts[0], f"{text}location home vip 100: {hosts[-1].name}")
     hosts[0].run("systole crm_resource --wait")
-    print(f"running after {time.monotonic() - began:.0f} s", flush=True)
+    result = {"Forming": f"{formed - began:.0f} s", "Starting": f"{time.monotonic() - formed:.0f} s"}
     time.sleep(10)
 
     def events() -> int:
@@ -232,15 +233,14 @@ def scale(args: Namespace, hosts: list[Host]) -> str:
     earlier, before, began = events(), sum(it.usage(DAEMONS)[0] for it in hosts), time.monotonic()
     time.sleep(args.seconds)
     cpu, mib = map(sum, zip(*(it.usage(DAEMONS) for it in hosts), strict=True))
-    share = 100 * (cpu - before) / (time.monotonic() - began) / len(hosts)
-    text = f"{share:.1f} % and {mib / len(hosts):.1f} MiB per host, {events() - earlier} suspicions or elections"
-    print(text, flush=True)
+    share = 1000 * (cpu - before) / (time.monotonic() - began) / len(hosts)
+    result |= {"CPU": f"{share:.1f} ms/s", "Memory": f"{mib / len(hosts):.0f} MiB", "Suspicions": str(events() - earlier)}
     args.count = 1
     outage, _, has_overlap = fail_over(args, Client(address(0)), hosts[-1])
-    return f"outage {1000 * outage:.0f} ms, two hosts answered: {has_overlap}"
+    return result | {"Outage": in_ms(outage), "Rounds with two hosts": f"{has_overlap:d} of 1"}
 
 
-def features(args: Namespace, hosts: list[Host]) -> str:
+def features(args: Namespace, hosts: list[Host]) -> Measures:
     """Time of each feature in the shell, the API and the web UI, with --count resources in groups and clones."""
     prepare(args, hosts)
     lines = [f"primitive d{n} ocf:systole:Dummy op monitor interval=1h" for n in range(args.count)]
@@ -252,10 +252,11 @@ def features(args: Namespace, hosts: list[Host]) -> str:
     hosts[0].run("systole crm_resource --wait")
     hosts[0].start("systole web")
     wait("the web UI", lambda: ":9664 " in hosts[0].run("ss -ltn"))
-    return "\n" + hosts[0].run(f"{sys.executable} {Path(__file__).resolve().with_name('features.py')}")
+    times = json.loads(hosts[0].run(f"{sys.executable} {Path(__file__).resolve().with_name('features.py')}"))
+    return {call: in_ms(seconds) for call, seconds in times.items()}
 
 
-def hold(args: Namespace, hosts: list[Host]) -> str:
+def hold(args: Namespace, hosts: list[Host]) -> Measures:
     """Moves, CPU time and memory during --seconds without a fault, optionally with --busy and --loss."""
     prepare(args, hosts)
     deploy(args, hosts[:2], args.count)
@@ -270,13 +271,21 @@ def hold(args: Namespace, hosts: list[Host]) -> str:
     before = [it.usage(EVERYTHING)[0] for it in hosts]
     time.sleep(args.seconds)
     wait("the address", client.holder)
-    after = zip((it.usage(EVERYTHING) for it in hosts), before, strict=True)
-    costs = ", ".join(f"{100 * (cpu - first) / args.seconds:.1f} % and {mib:.1f} MiB" for (cpu, mib), first in after)
+    used = [it.usage(EVERYTHING)[0] - first for it, first in zip(hosts, before, strict=True)]
     fenced = (hosts[0].directory / "fence.calls").exists()
-    return f"{client.moves()} moves, fenced: {fenced}, longest gap {1000 * client.outage():.0f} ms; per host {costs}"
+    result = {"Moves": str(client.moves()), "Fenced": "yes" if fenced else "no", "Longest outage": in_ms(client.outage())}
+    return result | costs(args, hosts, used)
 
 
-def idle(args: Namespace, hosts: list[Host]) -> str:
+def costs(args: Namespace, hosts: list[Host], cpu_seconds: list[float]) -> Measures:
+    """Formats the least and the most that a host has used during --seconds."""
+    mib = [it.usage(EVERYTHING)[1] for it in hosts]
+    low, high = (1000 * pick(cpu_seconds) / args.seconds for pick in (min, max))
+    memory = " to ".join(dict.fromkeys(f"{pick(mib):.0f}" for pick in (min, max)))
+    return {"CPU": f"{low:.1f} to {high:.1f} ms/s", "Memory": f"{memory} MiB"}
+
+
+def idle(args: Namespace, hosts: list[Host]) -> Measures:
     """CPU time and memory of each host with one address and no client, during --seconds."""
     prepare(args, hosts)
     if args.pair:
@@ -287,8 +296,7 @@ def idle(args: Namespace, hosts: list[Host]) -> str:
     time.sleep(20)
     before = [it.run_time(EVERYTHING) for it in hosts]
     time.sleep(args.seconds)
-    used = [1000 * (it.run_time(EVERYTHING) - first) / args.seconds for it, first in zip(hosts, before, strict=True)]
-    return ", ".join(f"{ms:.1f} ms/s and {it.usage(EVERYTHING)[1]:.0f} MiB" for it, ms in zip(hosts, used, strict=True))
+    return costs(args, hosts, [it.run_time(EVERYTHING) - first for it, first in zip(hosts, before, strict=True)])
 
 
 def main() -> int:
@@ -322,7 +330,9 @@ def main() -> int:
             (directory / link).symlink_to(Path(args.program).resolve())
         hosts = create_hosts(args.nodes, directory)
         try:
-            print(f"{args.program}: {scenarios[args.scenario](args, hosts)}", flush=True)
+            print(args.program, flush=True)
+            for measure, value in scenarios[args.scenario](args, hosts).items():
+                print(f"  {measure}: {value}", flush=True)
         finally:
             for host in hosts:
                 if host.namespaces.holder.returncode is None:
