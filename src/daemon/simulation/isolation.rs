@@ -48,7 +48,11 @@ impl World {
         };
         let is_sound = (self.surviving_members())
             .all(|it| it.is_running(self.now) && it.daemon.machine.held() == Some(true));
+        // A member that is cut off keeps its lease for a while, and its actions wait for its loss.
+        let is_connected =
+            (self.surviving_members()).all(|it| it.view.leadership.leader == Some(leader.id));
         if !is_sound
+            || !is_connected
             || !leader.daemon.open.is_empty()
             || !(1..=MAX_IN_FLIGHT).contains(&in_flight.len())
             || !in_flight.iter().all(is_of_service)
