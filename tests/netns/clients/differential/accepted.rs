@@ -683,6 +683,19 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
+        topic: "First fence device of two nodes",
+        names: &[],
+        applies: |it, context| {
+            let (theirs, ours) = it.values();
+            let mut ours = words(ours);
+            ours.dedup_by(|a, b| a == b && a.starts_with("probe"));
+            context.earlier.is_empty()
+                && !context.facts[1].contains_key(&Key::new(Kind::Node, "host3"))
+                && it.key.kind == Kind::Calls
+                && words(theirs) == ours
+        },
+    },
+    Accepted {
         topic: "Probes after a partition",
         names: &[],
         applies: |it, context| {
