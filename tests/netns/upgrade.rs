@@ -88,8 +88,10 @@ fn restore_a_released_backup() {
     });
     assert_eq!(renamed.trim(), saved.trim());
     for host in lab.names() {
-        let secret = cluster.crm(&host, &["resource", "secret", "pinged", "show", "fake"]);
-        assert_eq!(secret.unwrap().trim(), "example", "{host}");
+        let secret = || cluster.crm(&host, &["resource", "secret", "pinged", "show", "fake"]);
+        // A node that has only just joined fetches its secrets.
+        (cluster.wait("the secret", 20_000, || secret().is_ok())).unwrap();
+        assert_eq!(secret().unwrap().trim(), "example", "{host}");
     }
     // During office hours, this rule can leave the service without a node.
     (cluster.crm("host1", &["configure", "delete", "office"])).unwrap();
