@@ -48,13 +48,13 @@ pub(crate) fn can_be_fenced_by_peer<'a>(
     others.any(|other| usable_devices(cib, other, input).any(can_fence))
 }
 
-/// Whether fencing is enabled, ignoring sets with a rule. A node acts on [`EffectiveOptions`].
+/// Whether fencing is enabled, ignoring sets with a rule. A node acts on `EffectiveOptions`.
 pub fn fencing_enabled(cib: &Cib) -> bool {
     options::boolean(cib, "fencing-enabled")
 }
 
 /// Returns the first of these options that is set, ignoring sets with a rule. A node acts on
-/// [`EffectiveOptions`].
+/// `EffectiveOptions`.
 pub fn read_cluster_option(cib: &Cib, names: &[&str]) -> Option<String> {
     let value = names.iter().find_map(|name| options::configured(cib, name));
     value.map(str::to_owned)

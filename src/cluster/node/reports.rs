@@ -22,7 +22,7 @@ pub struct ReportBatch {
     reports: Vec<Report>,
     /// The stop rules that supply the expiry commitments of new claims. A remote node has none.
     rules: Option<Arc<StopRules>>,
-    /// Whether a start must be the only claim; see [`OwnershipClaims::is_exclusive`].
+    /// Whether a start must be the only claim; see `OwnershipClaims::is_exclusive`.
     pub is_exclusive: bool,
     /// The incarnation of the queue from which the batch was taken.
     incarnation: ReportIncarnation,

@@ -104,7 +104,7 @@ impl Failure {
         Self::Failed(WITHDRAWN_REASON.to_owned())
     }
 
-    /// Whether the operation was cancelled by [`Event::Withdraw`] before it affected the node.
+    /// Whether the operation was cancelled by `Event::Withdraw` before it affected the node.
     pub fn is_withdrawn(&self) -> bool {
         matches!(self, Self::Failed(text) if text == WITHDRAWN_REASON)
     }

@@ -331,7 +331,7 @@ pub struct Caller {
     pub own: bool,
 }
 
-/// The daemon's interface for tools. `grant` is the result of [`super::authorise`]: with
+/// The daemon's interface for tools. `grant` is the result of [`super::authorise()`]: with
 /// [`AccessGrant::Acl`], the user's ACLs apply to all reads and writes.
 #[async_trait::async_trait]
 pub trait AdminService: Send + Sync + 'static {
