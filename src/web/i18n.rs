@@ -9,7 +9,7 @@ use std::fmt;
 use axum::extract::Query;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use serde::Deserialize;
 
 use super::remote_access::parse::{encode_field, local_path};
@@ -82,7 +82,7 @@ impl Locale {
 
     /// Renders the language links, which work without JavaScript or a login. Each link switches the
     /// language and then redirects to `back`.
-    pub(super) fn render_language_links(self, back: &str) -> Markup {
+    pub(super) fn render_language_links(self, back: &str) -> Html {
         html! {
             nav.languages aria-label=(self.language()) {
                 @for it in Self::ALL {
@@ -153,7 +153,7 @@ pub(super) async fn switch_locale(Query(choice): Query<LocaleQuery>) -> Response
 /// ```text
 /// texts! {
 ///     all_resources { en "All resources" de "Alle Ressourcen" zh "全部资源" }
-///     seen_from(node: &str) -> Markup { en "Seen from {node}." de "Aus Sicht von {node}." zh "来自 {node} 的视图。" }
+///     seen_from(node: &str) -> Html { en "Seen from {node}." de "Aus Sicht von {node}." zh "来自 {node} 的视图。" }
 ///     more(count: usize) {
 ///         en "{count} more"
 ///         de { count: 1 => "ein weiterer", _ => "{count} weitere" }
@@ -163,7 +163,7 @@ pub(super) async fn switch_locale(Query(choice): Query<LocaleQuery>) -> Response
 /// ```
 ///
 /// Placeholders go in braces, wherever the language needs them. If the method returns
-/// [`maud::Markup`], arguments that are markup are inserted unchanged, and all other arguments are
+/// [`maud::Html`], arguments that are markup are inserted unchanged, and all other arguments are
 /// escaped. A translation with several forms, such as singular and plural, starts with the name of
 /// the argument that selects the form.
 macro_rules! texts {
@@ -196,12 +196,12 @@ macro_rules! texts {
             }
         }
     };
-    (@text $key:ident [$($note:tt)*] ($($name:ident: $kind:ty),+ $(,)?) [Markup] $en:tt $de:tt $zh:tt) => {
+    (@text $key:ident [$($note:tt)*] ($($name:ident: $kind:ty),+ $(,)?) [Html] $en:tt $de:tt $zh:tt) => {
         $($note)*
-        pub(crate) fn $key(self, $($name: $kind),+) -> maud::Markup {
-            fn en($($name: $kind),+) -> maud::Markup { $crate::i18n::texts!(@markup ($($name)+) $en) }
-            fn de($($name: $kind),+) -> maud::Markup { $crate::i18n::texts!(@markup ($($name)+) $de) }
-            fn zh($($name: $kind),+) -> maud::Markup { $crate::i18n::texts!(@markup ($($name)+) $zh) }
+        pub(crate) fn $key(self, $($name: $kind),+) -> maud::Html {
+            fn en($($name: $kind),+) -> maud::Html { $crate::i18n::texts!(@markup ($($name)+) $en) }
+            fn de($($name: $kind),+) -> maud::Html { $crate::i18n::texts!(@markup ($($name)+) $de) }
+            fn zh($($name: $kind),+) -> maud::Html { $crate::i18n::texts!(@markup ($($name)+) $zh) }
             match self {
                 Self::En => en($($name),+),
                 Self::De => de($($name),+),
@@ -220,11 +220,11 @@ macro_rules! texts {
     };
     (@markup ($($name:ident)+) $text:literal) => {{
         $(let $name = $crate::i18n::PlaceholderValue(&$name);)+
-        maud::PreEscaped(format!($text))
+        maud::Html::from_already_escaped(format!($text))
     }};
     (@put ($($name:ident)+) $text:literal) => {{
         $(#[allow(unused_variables, reason = "an argument may be used only to select the plural form or variant")] let $name = $crate::i18n::PlaceholderValue(&$name);)+
-        maud::PreEscaped(format!($text))
+        maud::Html::from_already_escaped(format!($text))
     }};
 }
 pub(super) use texts;
@@ -232,9 +232,9 @@ pub(super) use texts;
 /// A placeholder value in markup, escaped unless it is markup itself.
 pub(super) struct PlaceholderValue<T>(pub(super) T);
 
-impl<T: Render> fmt::Display for PlaceholderValue<T> {
+impl<T: ToHtml> fmt::Display for PlaceholderValue<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.render().into_string())
+        f.write_str(&self.0.to_html().into_string())
     }
 }
 

@@ -7,7 +7,7 @@ use axum::body::{Body, Bytes, to_bytes};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::admission::{AdmissionControl, presented_token, rejection_response};
 use super::daemon::{AdmissionError, DAEMON_TIMEOUT};
@@ -314,12 +314,7 @@ fn redirect_after_login(locale: Locale, cookie: HeaderValue, to: &str) -> Respon
     response
 }
 
-fn render_login_form(
-    locale: Locale,
-    status: StatusCode,
-    to: &str,
-    why: Option<&Markup>,
-) -> Response {
+fn render_login_form(locale: Locale, status: StatusCode, to: &str, why: Option<&Html>) -> Response {
     let body = html! {
         section.answer.meant #answer aria-labelledby="said" {
             svg.sign aria-hidden="true" { use href="#i-meant" {} }
@@ -353,7 +348,7 @@ fn render_login_form(
     render_simple_page(locale, status, locale.log_in(), &back, &body)
 }
 
-fn render_logout_form(locale: Locale) -> Markup {
+fn render_logout_form(locale: Locale) -> Html {
     html! {
         section.answer.meant #answer {
             svg.sign aria-hidden="true" { use href="#i-meant" {} }
@@ -364,16 +359,16 @@ fn render_logout_form(locale: Locale) -> Markup {
 }
 
 /// Renders why a code or token was refused. The daemon's reason is in English, so other languages get their own first.
-fn render_denial(locale: Locale, why: &str) -> Markup {
+fn render_denial(locale: Locale, why: &str) -> Html {
     html! { @if locale != Locale::En { (locale.login_denied()) " " } (render_message(why)) }
 }
 
-fn render_unavailable(locale: Locale, why: &str) -> Markup {
+fn render_unavailable(locale: Locale, why: &str) -> Html {
     html! { (locale.login_unavailable()) " " (render_message(why)) }
 }
 
 /// Renders an English message from the daemon, with commands in backticks shown as code.
-fn render_message(text: &str) -> Markup {
+fn render_message(text: &str) -> Html {
     html! {
         span lang="en" {
             @for (at, part) in text.split('`').enumerate() {
@@ -388,7 +383,7 @@ fn render_simple_page(
     status: StatusCode,
     title: &str,
     back: &str,
-    body: &Markup,
+    body: &Html,
 ) -> Response {
     render_page(locale, status, title, back, [&html! {}, body])
 }
@@ -399,7 +394,7 @@ fn render_page(
     status: StatusCode,
     title: &str,
     back: &str,
-    [head, body]: [&Markup; 2],
+    [head, body]: [&Html; 2],
 ) -> Response {
     let page = html! {
         (DOCTYPE)
@@ -413,7 +408,7 @@ fn render_page(
                 (head)
             }
             body {
-                (PreEscaped(ICONS))
+                (Html::from_already_escaped_const(ICONS))
                 main #main tabindex="-1" { (body) }
                 footer.foot { (locale.render_language_links(back)) }
             }

@@ -2,7 +2,7 @@
 //! effects first; with JavaScript, that page opens as a dialog.
 
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{
     SourcedText, StatusStyle, action_button, crm_message, isolated_name, node_link, percent_encode,
@@ -255,7 +255,7 @@ impl UiAction {
         }
     }
 
-    fn breadcrumbs(&self, locale: Locale) -> Markup {
+    fn breadcrumbs(&self, locale: Locale) -> Html {
         let (list, title, one) = match &self.target {
             ActionTarget::Resource(id) => ("/resources", locale.resources(), resource_link(id)),
             ActionTarget::Selection => (
@@ -274,7 +274,7 @@ impl UiAction {
     }
 
     /// Returns the subject of the preview sentence, such as `Moving vip to host1`.
-    pub(super) fn preview_subject(&self, locale: Locale, form: &FormFields) -> Markup {
+    pub(super) fn preview_subject(&self, locale: Locale, form: &FormFields) -> Html {
         let target = match &self.target {
             ActionTarget::Resource(id) | ActionTarget::Node(id) => isolated_name(id),
             ActionTarget::Change(number) => html! { (number) },
@@ -300,8 +300,14 @@ pub(super) fn render_buttons(
     context: &PageContext,
     target: &ActionTarget,
     kinds: &[UiActionKind],
-) -> Markup {
-    let mut reasons: Vec<Markup> = Vec::new();
+) -> Html {
+    let mut reasons = Vec::new();
+    let mut add_reason = |why: Html| {
+        let why = why.into_string();
+        if !reasons.contains(&why) {
+            reasons.push(why);
+        }
+    };
     let mut buttons = Vec::new();
     for kind in kinds {
         let action = UiAction {
@@ -316,9 +322,7 @@ pub(super) fn render_buttons(
         if let Err(why) =
             permitted.and_then(|()| change.iter().try_for_each(|it| context.check_role(it)))
         {
-            if !reasons.iter().any(|known| known.0 == why.0) {
-                reasons.push(why);
-            }
+            add_reason(why);
             continue;
         }
         let text = context.locale.action_label(*kind);
@@ -326,16 +330,14 @@ pub(super) fn render_buttons(
         buttons.push(match context.check_allowed(kind.required_permission()) {
             Ok(()) => action_button(&text, &command, &action.path()),
             Err(why) => {
-                if !reasons.iter().any(|known| known.0 == why.0) {
-                    reasons.push(why);
-                }
+                add_reason(why);
                 html! { button type="button" disabled { (text) code { (command) } } }
             }
         });
     }
     html! {
         @if !buttons.is_empty() { div.row.acts { @for one in &buttons { (one) } } }
-        @for why in &reasons { p { small { (why) } } }
+        @for why in reasons { p { small { (Html::from_already_escaped(why)) } } }
     }
 }
 
@@ -504,7 +506,7 @@ fn render_form(
     candidates: &[CandidateNode],
     planned: Result<&Plan, &Failure>,
     rejection: Option<FormRejection>,
-) -> Markup {
+) -> Html {
     let (locale, path) = (context.locale, action.path());
     let (allowed, has_permission) = (
         context.check_allowed(action.kind.required_permission()),
@@ -594,7 +596,7 @@ fn render_fields(
     action: &UiAction,
     form: &FormFields,
     candidates: &[CandidateNode],
-) -> Markup {
+) -> Html {
     let chosen = form.get("for").unwrap_or(DEFAULT_LIFETIME);
     html! {
         @for id in form.checked_values("id") { input type="hidden" name="id" value=(id); }
@@ -639,7 +641,7 @@ fn render_fields(
 }
 
 /// Renders the comment field and the automatic rollback option.
-pub(super) fn render_commit_fields(context: &PageContext, form: &FormFields) -> Markup {
+pub(super) fn render_commit_fields(context: &PageContext, form: &FormFields) -> Html {
     let (locale, allowed) = (
         context.locale,
         context.check_allowed(UiPermission::ConfigureWithRollback),

@@ -1,6 +1,6 @@
 //! Configuration history pages: the author and content of each change, and rollback.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::actions::{ActionTarget, UiActionKind, render_buttons};
 use super::components::{isolated_name, render_headline, render_time, tile, two_columns};
@@ -29,7 +29,7 @@ pub(super) fn author_name(locale: Locale, entry: &HistoryEntry) -> String {
 }
 
 /// Renders the changes as a table, newest first.
-pub(super) fn render_table(locale: Locale, log: &[HistoryEntry]) -> Markup {
+pub(super) fn render_table(locale: Locale, log: &[HistoryEntry]) -> Html {
     html! {
         table {
             thead { tr { th scope="col" { (locale.change()) } th scope="col" { (locale.when()) } th scope="col" { (locale.by()) } th scope="col" { (locale.what()) } } }
@@ -49,7 +49,7 @@ pub(super) fn render_table(locale: Locale, log: &[HistoryEntry]) -> Markup {
 }
 
 /// Renders the change's comment, or else its affected objects.
-fn render_summary(locale: Locale, entry: &HistoryEntry) -> Markup {
+fn render_summary(locale: Locale, entry: &HistoryEntry) -> Html {
     let objects = entry.objects.iter().take(MAX_NAMED_OBJECTS);
     html! {
         @if entry.comment.is_empty() {

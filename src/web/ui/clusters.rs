@@ -1,7 +1,7 @@
 //! Multi-cluster overview: one status line per cluster, worst first. Actions are taken in each
 //! cluster's own web UI.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::components::{
@@ -113,7 +113,7 @@ pub(super) fn render_view(locale: Locale, all: &[MonitoredCluster]) -> PageConte
     content
 }
 
-fn render_row(locale: Locale, health: DashboardHealth, it: &MonitoredCluster) -> Markup {
+fn render_row(locale: Locale, health: DashboardHealth, it: &MonitoredCluster) -> Html {
     let last_response = it.last_response.as_ref();
     let sentence = last_response.and_then(|(_, summary)| {
         let answer = summary.answer.get(locale.lang());
@@ -141,7 +141,7 @@ fn render_row(locale: Locale, health: DashboardHealth, it: &MonitoredCluster) ->
 }
 
 /// Renders instructions for adding a cluster.
-fn render_setup_instructions(locale: Locale) -> Markup {
+fn render_setup_instructions(locale: Locale) -> Html {
     let steps = html! {
         ol.steps {
             li.stack {

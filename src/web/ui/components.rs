@@ -1,7 +1,7 @@
 //! UI components shared by all views: icons, names, times and tiles. User-supplied text is always
 //! escaped.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::i18n::Locale;
@@ -51,29 +51,29 @@ impl From<DashboardHealth> for StatusStyle {
 }
 
 /// Renders an icon.
-pub(super) fn render_icon(kind: &str) -> Markup {
+pub(super) fn render_icon(kind: &str) -> Html {
     html! { svg.sign aria-hidden="true" { use href=(format!("#i-{kind}")) {} } }
 }
 
 /// Renders a status icon, always with a text label.
-pub(super) fn status_badge(health: DashboardHealth, label: impl Render) -> Markup {
+pub(super) fn status_badge(health: DashboardHealth, label: impl ToHtml) -> Html {
     let class = StatusStyle::from(health).class;
     html! { span class=(format!("state {class}")) { (render_icon(class)) span { (label) } } }
 }
 
 /// Renders a name with its text direction isolated.
-pub(super) fn isolated_name(text: &str) -> Markup {
+pub(super) fn isolated_name(text: &str) -> Html {
     let is_long = text.chars().count() > WRAP_THRESHOLD;
     html! { bdi class=[is_long.then_some("long")] { (text) } }
 }
 
 /// Renders a link to a resource.
-pub(super) fn resource_link(id: &str) -> Markup {
+pub(super) fn resource_link(id: &str) -> Html {
     html! { a href=(format!("/resources/{}", percent_encode(id))) { (isolated_name(id)) } }
 }
 
 /// Renders a link to a node.
-pub(super) fn node_link(id: &str) -> Markup {
+pub(super) fn node_link(id: &str) -> Html {
     html! { a href=(format!("/nodes/{}", percent_encode(id))) { (isolated_name(id)) } }
 }
 
@@ -85,12 +85,12 @@ pub(super) fn percent_encode(text: &str) -> String {
 }
 
 /// Renders a shell command as code that the user can select with one click.
-pub(super) fn shell_command(text: &str) -> Markup {
+pub(super) fn shell_command(text: &str) -> Html {
     html! { code.cmd { (text) } }
 }
 
 /// Renders a message in which commands are enclosed in backticks.
-pub(super) fn message_with_commands(text: &str) -> Markup {
+pub(super) fn message_with_commands(text: &str) -> Html {
     let parts: Vec<&str> = text.split('`').collect();
     let last = parts.len() - 1;
     html! {
@@ -101,7 +101,7 @@ pub(super) fn message_with_commands(text: &str) -> Markup {
 }
 
 /// Renders a `crm` message, marked as English whatever the UI language.
-pub(super) fn crm_message(text: &str) -> Markup {
+pub(super) fn crm_message(text: &str) -> Html {
     html! { span lang="en" { (message_with_commands(text)) } }
 }
 
@@ -123,17 +123,17 @@ impl SourcedText {
     }
 }
 
-impl Render for SourcedText {
-    fn render(&self) -> Markup {
-        match self {
+impl ToHtml for SourcedText {
+    fn append_html_to(&self, output: &mut maud::Output) {
+        output.push(match self {
             Self::Localized(text) => message_with_commands(text),
             Self::Crm(text) => crm_message(text),
-        }
+        });
     }
 }
 
 /// Renders a problem's hint, with its `crm` commands as code.
-pub(super) fn render_hint(text: &str) -> Markup {
+pub(super) fn render_hint(text: &str) -> Html {
     const BEGIN: &str = "crm ";
     let mut pieces = text.split(BEGIN);
     let first = pieces.next().unwrap_or_default();
@@ -153,7 +153,7 @@ pub(super) fn format_datetime(time_s: i64) -> String {
 
 /// Renders a time in UTC, which the script converts to local time. `format` is `clock`, `short`,
 /// `day` or `left` (a countdown).
-pub(super) fn render_time(time_s: i64, format: &str) -> Markup {
+pub(super) fn render_time(time_s: i64, format: &str) -> Html {
     let utc = format_datetime(time_s);
     let text = match format {
         "clock" => utc.get(11..19),
@@ -165,7 +165,7 @@ pub(super) fn render_time(time_s: i64, format: &str) -> Markup {
 }
 
 /// Renders a time given in milliseconds.
-pub(super) fn render_time_ms(time_ms: i64, format: &str) -> Markup {
+pub(super) fn render_time_ms(time_ms: i64, format: &str) -> Html {
     let (second, ms) = (time_ms.div_euclid(1000), time_ms.rem_euclid(1000));
     if format != "ms" {
         return render_time(second, format);
@@ -177,11 +177,7 @@ pub(super) fn render_time_ms(time_ms: i64, format: &str) -> Markup {
 }
 
 /// Renders the page headline: a one-sentence summary with details.
-pub(super) fn render_headline(
-    style: StatusStyle,
-    sentence: impl Render,
-    reason: &Markup,
-) -> Markup {
+pub(super) fn render_headline(style: StatusStyle, sentence: impl ToHtml, reason: &Html) -> Html {
     let class = style.class;
     let lit = if style.is_alert { " lit" } else { "" };
     html! {
@@ -194,7 +190,7 @@ pub(super) fn render_headline(
 }
 
 /// Renders a titled tile.
-pub(super) fn tile(id: &str, title: &str, small: &str, body: &Markup) -> Markup {
+pub(super) fn tile(id: &str, title: &str, small: &str, body: &Html) -> Html {
     let head = format!("{id}-h");
     html! {
         section.tile #(id) aria-labelledby=(head) {
@@ -211,25 +207,25 @@ pub(super) fn submit_button(
     value: &str,
     text: &str,
     command: &str,
-    allowed: &Result<(), Markup>,
-) -> Markup {
+    allowed: &Result<(), Html>,
+) -> Html {
     html! {
         button name=(key) value=(value) disabled[allowed.is_err()] { (text) code { (command) } }
     }
 }
 
 /// Renders an action button, which links to the action's preview page.
-pub(super) fn action_button(text: &str, command: &str, path: &str) -> Markup {
+pub(super) fn action_button(text: &str, command: &str, path: &str) -> Html {
     html! { a.button href=(path) data-dialog { (text) code { (command) } } }
 }
 
 /// Renders two columns, side by side if there is room.
-pub(super) fn two_columns(left: &Markup, right: &Markup) -> Markup {
+pub(super) fn two_columns(left: &Html, right: &Html) -> Html {
     html! { div.cols { div.col { (left) } div.col { (right) } } }
 }
 
 /// Renders a tile of shell commands with their descriptions.
-pub(super) fn commands_tile(locale: Locale, id: &str, title: &str, all: &[(&str, &str)]) -> Markup {
+pub(super) fn commands_tile(locale: Locale, id: &str, title: &str, all: &[(&str, &str)]) -> Html {
     let body = html! {
         dl.facts { @for (description, command) in all { dt { (description) } dd { (shell_command(command)) } } }
     };

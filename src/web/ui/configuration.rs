@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::actions::{commit_options, render_commit_fields};
 use super::changes::{author_name, render_table};
@@ -145,7 +145,7 @@ fn digest_of(draft: &EditorDraft) -> String {
 }
 
 /// Carries the comment and rollback option in hidden fields while their inputs are not shown.
-pub(super) fn hidden_commit_fields(form: &FormFields) -> Markup {
+pub(super) fn hidden_commit_fields(form: &FormFields) -> Html {
     html! {
         @for key in ["comment", "confirm"] {
             @if let Some(value) = form.raw_text(key) { input type="hidden" name=(key) value=(value); }
@@ -265,7 +265,7 @@ fn headline(
     check: &DraftCheck,
     rejection: Option<FormRejection>,
     last: Option<&HistoryEntry>,
-) -> (DashboardHealth, Markup, Vec<SourcedText>) {
+) -> (DashboardHealth, Html, Vec<SourcedText>) {
     if let Some(it) = rejection {
         return (
             DashboardHealth::Warn,
@@ -306,7 +306,7 @@ fn render_check_result(
     locale: Locale,
     check: &DraftCheck,
     error_position: Option<&ErrorPosition>,
-) -> Markup {
+) -> Html {
     match check {
         DraftCheck::Untouched => {
             html! { h2 { (locale.preview_heading()) } p { (locale.this_changes_nothing()) } }
@@ -341,7 +341,7 @@ pub(super) fn render_editor(
     locale: Locale,
     draft: &EditorDraft,
     error_position: Option<usize>,
-) -> Markup {
+) -> Html {
     let lines = draft.text.matches('\n').count() + 1;
     html! {
         div.editor {

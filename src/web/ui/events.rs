@@ -1,6 +1,6 @@
 //! Events as sentences in the user's language. Only the words of agents and devices stay English.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{SourcedText, render_time, status_badge};
 use crate::i18n::Locale;
@@ -68,7 +68,7 @@ pub(super) fn event_list<'e>(
     events: impl Iterator<Item = &'e ClusterEventRecord>,
     limit: usize,
     format: &str,
-) -> Markup {
+) -> Html {
     let events: Vec<_> = events.collect();
     let runs = events.chunk_by(|a, b| (&a.detail, a.failed) == (&b.detail, b.failed));
     html! {

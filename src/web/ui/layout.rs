@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use axum::extract::Path;
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use md5::{Digest, Md5};
 
 use super::components::{format_datetime, isolated_name, render_icon, render_time, submit_button};
@@ -81,12 +81,12 @@ pub(super) struct PageContent {
     /// Whether this is the only view, so that there is no navigation.
     pub(super) is_standalone: bool,
     /// The content of the main element.
-    pub(super) body: Markup,
+    pub(super) body: Html,
 }
 
 impl PageContent {
     /// Creates a live view with no services down.
-    pub(super) fn new(title: String, body: Markup) -> Self {
+    pub(super) fn new(title: String, body: Html) -> Self {
         Self {
             title,
             down: 0,
@@ -97,7 +97,7 @@ impl PageContent {
     }
 
     /// Creates a form view, which does not refresh.
-    pub(super) fn form(title: String, body: Markup) -> Self {
+    pub(super) fn form(title: String, body: Html) -> Self {
         Self {
             live: false,
             ..Self::new(title, body)
@@ -196,8 +196,8 @@ fn render_document(
     context: Option<&PageContext>,
     title: &str,
     is_live: bool,
-    [top, main]: [&Markup; 2],
-) -> Markup {
+    [top, main]: [&Html; 2],
+) -> Html {
     let asset = |name: &str| format!("/assets/{}/{name}", *ASSETS_DIGEST);
     let locale = request.locale;
     let on = isolated_name(context.map_or(locale.this_machine(), PageContext::node_name));
@@ -215,7 +215,7 @@ fn render_document(
                 @if is_live { noscript { meta http-equiv="refresh" content="10"; } }
             }
             body {
-                (PreEscaped(ICONS))
+                (Html::from_already_escaped_const(ICONS))
                 a.skip href="#main" { (locale.skip_to_content()) }
                 header.head {
                     div.top { (top) }
@@ -247,7 +247,7 @@ fn render_header(
     context: Option<&PageContext>,
     cluster: &str,
     has_links: bool,
-) -> Markup {
+) -> Html {
     let locale = request.locale;
     let on = context.map_or(locale.this_machine(), PageContext::node_name);
     // Highlight a navigation entry on its subpages too.
@@ -292,7 +292,7 @@ fn render_header(
 }
 
 /// Renders the banner for an unconfirmed change, which every user sees.
-fn unconfirmed_change_banner(request: &WebRequest, context: Option<&PageContext>) -> Markup {
+fn unconfirmed_change_banner(request: &WebRequest, context: Option<&PageContext>) -> Html {
     let Some((context, trial)) =
         context.and_then(|context| Some((context, context.status().trial.as_ref()?)))
     else {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{crm_message, node_link, tile};
 use crate::balance::status::VirtualServerState;
@@ -12,7 +12,7 @@ use systole_admin::show::service_states::{LoadBalancerStates, PerNodeStatus};
 use systole_admin::show::virtual_server::{format_age, format_real_server};
 
 /// Renders a tile for each virtual server and each VRRP speaker.
-pub(super) fn render_tiles(locale: Locale, states: &LoadBalancerStates) -> Markup {
+pub(super) fn render_tiles(locale: Locale, states: &LoadBalancerStates) -> Html {
     html! {
         @for (reports, servers) in &states.virtual_servers { (virtual_server_tile(locale, reports, servers, states.now_s)) }
         @for reports in &states.speakers { (speaker_tile(locale, reports, states.now_s)) }
@@ -25,7 +25,7 @@ fn virtual_server_tile(
     reports: &PerNodeStatus<VirtualServerState>,
     servers: &[SocketAddr],
     now_s: i64,
-) -> Markup {
+) -> Html {
     let all = reports.nodes.iter();
     let reporting = all.filter_map(|(node, status)| Some((node, status.as_ref()?)));
     let reporting: Vec<(&String, &VirtualServerState)> = reporting.collect();
@@ -64,7 +64,7 @@ fn virtual_server_tile(
     html! { @if !reporting.is_empty() { (tile(&id, locale.real_servers(), &reports.id, &table)) } }
 }
 
-fn speaker_tile(locale: Locale, reports: &PerNodeStatus<SpeakerState>, now_s: i64) -> Markup {
+fn speaker_tile(locale: Locale, reports: &PerNodeStatus<SpeakerState>, now_s: i64) -> Html {
     let all = reports.nodes.iter();
     let reporting = all.filter_map(|(on, status)| Some((on, status.as_ref()?)));
     html! {

@@ -47,7 +47,7 @@ use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Form, Router};
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::sync::Mutex;
 
 use super::auth::WebRequest;
@@ -434,7 +434,7 @@ fn access_denied_page(locale: Locale, why: &str) -> PageContent {
     notice_page(locale.view_denied(), &html! { p { (crm_message(why)) } })
 }
 
-fn notice_page(sentence: &str, reason: &Markup) -> PageContent {
+fn notice_page(sentence: &str, reason: &Html) -> PageContent {
     let body = render_headline(components::StatusStyle::UNKNOWN, sentence, reason);
     PageContent::new(sentence.to_owned(), body)
 }

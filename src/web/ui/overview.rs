@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{
     SourcedText, StatusStyle, crm_message, isolated_name, node_link, render_headline, render_hint,
@@ -244,7 +244,7 @@ pub(super) fn choose_headline(
 }
 
 /// Renders the current problems with their next steps; empty if there are none.
-fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -> Markup {
+fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -> Html {
     // Without quorum, omit resource problems. This node stops resources when it loses quorum, and
     // they recover without an operator.
     let counts = |it: &&ClusterProblem| quorate || !it.what.starts_with("resource ");
@@ -274,7 +274,7 @@ fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -
 }
 
 /// Renders the nodes on which a resource runs, with its role on each.
-pub(super) fn render_locations(locale: Locale, row: &ResourceRow) -> Markup {
+pub(super) fn render_locations(locale: Locale, row: &ResourceRow) -> Html {
     html! {
         @for (at, (node, role)) in row.on.iter().enumerate() {
             @if at > 0 { (locale.list_separator()) }
@@ -284,7 +284,7 @@ pub(super) fn render_locations(locale: Locale, row: &ResourceRow) -> Markup {
     }
 }
 
-fn render_services(locale: Locale, dashboard: &ClusterDashboard) -> Markup {
+fn render_services(locale: Locale, dashboard: &ClusterDashboard) -> Html {
     let mut rows: Vec<&ResourceRow> = dashboard
         .resources
         .iter()
@@ -339,7 +339,7 @@ fn render_services(locale: Locale, dashboard: &ClusterDashboard) -> Markup {
 
 /// Renders how a node would be stopped if it were lost. The text of `crm status`, "fenced by pdu",
 /// would read as the node's state here.
-pub(super) fn render_protection(locale: Locale, protection: &Protection) -> Markup {
+pub(super) fn render_protection(locale: Locale, protection: &Protection) -> Html {
     match protection.text.strip_prefix("fenced by ") {
         Some(devices) => locale.fence_device(&isolated_name(devices)),
         None => crm_message(&protection.text),
@@ -347,7 +347,7 @@ pub(super) fn render_protection(locale: Locale, protection: &Protection) -> Mark
 }
 
 /// Renders each node's state and its fencing mechanism.
-pub(super) fn render_nodes(locale: Locale, dashboard: &ClusterDashboard) -> Markup {
+pub(super) fn render_nodes(locale: Locale, dashboard: &ClusterDashboard) -> Html {
     let online = dashboard
         .nodes
         .iter()
@@ -382,7 +382,7 @@ pub(super) fn render_nodes(locale: Locale, dashboard: &ClusterDashboard) -> Mark
     )
 }
 
-fn render_getting_started(context: &PageContext) -> Markup {
+fn render_getting_started(context: &PageContext) -> Html {
     let locale = context.locale;
     let steps = html! {
         ol.steps {

@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{isolated_name, shell_command};
 use super::snapshot::PageContext;
@@ -21,7 +21,7 @@ struct PeerNode<'m> {
 }
 
 /// Renders links to the same view on other nodes, suited to how this browser connects.
-pub(super) fn render_links(request: &WebRequest, context: Option<&PageContext>) -> Markup {
+pub(super) fn render_links(request: &WebRequest, context: Option<&PageContext>) -> Html {
     // A browser behind the proxy does not connect to nodes itself.
     let status = context
         .filter(|context| context.readable_cib.is_none() && !request.is_proxied())

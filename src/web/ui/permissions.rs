@@ -1,7 +1,7 @@
 //! Permission checks for the UI. The daemon enforces permissions itself; these checks only tell the
 //! user in advance.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use uuid::Uuid;
 
 use super::components::crm_message;
@@ -74,7 +74,7 @@ impl PageContext {
     ///
     /// # Errors
     /// The reason, as shown beside the disabled button.
-    pub(super) fn check_allowed(&self, permission: UiPermission) -> Result<(), Markup> {
+    pub(super) fn check_allowed(&self, permission: UiPermission) -> Result<(), Html> {
         self.check_permission(permission)?;
         // In two-node mode, the confirmation is what restores quorum.
         let needs_quorum = permission != UiPermission::ConfirmOff
@@ -102,7 +102,7 @@ impl PageContext {
     ///
     /// # Errors
     /// The reason, as shown in place of the button.
-    pub(super) fn check_role(&self, change: &ChangeRequest) -> Result<(), Markup> {
+    pub(super) fn check_role(&self, change: &ChangeRequest) -> Result<(), Html> {
         let Some(acl) = self.acl() else { return Ok(()) };
         let change = match change {
             ChangeRequest::Resource {
@@ -131,7 +131,7 @@ impl PageContext {
     ///
     /// # Errors
     /// The reason, as shown in place of the button.
-    pub(super) fn check_permission(&self, permission: UiPermission) -> Result<(), Markup> {
+    pub(super) fn check_permission(&self, permission: UiPermission) -> Result<(), Html> {
         if self.scope.allow(&permission.request()).is_err() {
             let why = match self.scope {
                 Scope::Write => self.locale.token_cannot_fence(),

@@ -1,7 +1,7 @@
 //! Previews a change, and commits it if its plan is still the same.
 
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{SourcedText, crm_message, resource_link};
 use super::forms::FormFields;
@@ -74,9 +74,9 @@ impl From<&Failure> for FormRejection {
 /// effect. The sentence starts with `subject`.
 pub(super) fn describe_effect(
     locale: Locale,
-    subject: &Markup,
+    subject: &Html,
     plan: &Plan,
-) -> (DashboardHealth, Markup) {
+) -> (DashboardHealth, Html) {
     let named = |all: &[&Interrupted]| {
         let names: Vec<String> = all.iter().map(|it| it.resource.clone()).collect();
         match names.len() {
@@ -115,7 +115,7 @@ pub(super) fn describe_effect(
 
 /// Renders a plan's warnings, actions and interruptions, with the hidden fields that the form must
 /// send back.
-pub(super) fn render_plan(locale: Locale, plan: &Plan) -> Markup {
+pub(super) fn render_plan(locale: Locale, plan: &Plan) -> Html {
     html! {
         @if !plan.guard_rails.is_empty() {
             h2 { (locale.warnings()) }
@@ -145,7 +145,7 @@ pub(super) fn render_plan(locale: Locale, plan: &Plan) -> Markup {
     }
 }
 
-fn render_interruption(locale: Locale, it: &Interrupted) -> Markup {
+fn render_interruption(locale: Locale, it: &Interrupted) -> Html {
     let expected = match it.expected_ms {
         _ if it.ends => locale.until_started().to_owned(),
         Some(ms) if ms > 0 && it.all_times_known => locale.format_duration(ms),
@@ -170,7 +170,7 @@ fn render_interruption(locale: Locale, it: &Interrupted) -> Markup {
 }
 
 /// Renders a configuration diff, including the `+` and `-` signs.
-pub(super) fn render_diff(text: &str) -> Markup {
+pub(super) fn render_diff(text: &str) -> Html {
     html! {
         pre.diff tabindex="0" {
             @for line in text.lines() {

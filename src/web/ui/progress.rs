@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{crm_message, shell_command};
 use super::snapshot::PageContext;
@@ -90,7 +90,7 @@ pub(super) fn commit_change(
 }
 
 /// Renders the user's late commits.
-pub(super) fn render_banner(context: &PageContext) -> Markup {
+pub(super) fn render_banner(context: &PageContext) -> Html {
     let (locale, all) = (context.locale, late_commits());
     let own = Vec::from_iter(all.iter().filter(|it| it.user == context.caller.user));
     html! {

@@ -1,6 +1,6 @@
 //! Resource pages: where each resource runs, why it was placed there, and its operations.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::actions::{ActionTarget, UiActionKind, render_buttons};
 use super::components::{
@@ -164,7 +164,7 @@ fn applicable_actions(
 }
 
 /// Renders the active moves and bans with their authors.
-fn render_moves(locale: Locale, moves: &[&MoveRecord]) -> Markup {
+fn render_moves(locale: Locale, moves: &[&MoveRecord]) -> Html {
     html! {
         @for constraint in moves {
             @let it = &constraint.what;
@@ -189,7 +189,7 @@ fn render_scores(
     part: &str,
     candidates: &[ScoreTableRow],
     is_one_of_several: bool,
-) -> Markup {
+) -> Html {
     html! {
         table {
             @if is_one_of_several { caption { (isolated_name(part)) } }
@@ -213,11 +213,7 @@ fn render_scores(
 
 /// Renders what would happen to the resource and its members after the loss of each node that it
 /// runs on.
-fn render_loss_forecast(
-    context: &PageContext,
-    row: Option<&ResourceRow>,
-    parts: &[&str],
-) -> Markup {
+fn render_loss_forecast(context: &PageContext, row: Option<&ResourceRow>, parts: &[&str]) -> Html {
     let locale = context.locale;
     let Some(forecast) = &context.forecast else {
         return html! { p { (locale.computing_forecast()) } };

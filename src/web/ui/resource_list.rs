@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::actions::{ActionTarget, BULK_ACTIONS, UiAction};
 use super::components::{percent_encode, render_headline, resource_link, status_badge, tile};
@@ -37,7 +37,7 @@ pub(super) fn matches_search(form: &FormFields, text: &str) -> bool {
 }
 
 /// Renders the search field.
-pub(super) fn render_search(locale: Locale, form: &FormFields) -> Markup {
+pub(super) fn render_search(locale: Locale, form: &FormFields) -> Html {
     html! { label { (locale.search()) " " input #search type="search" name="q" size="20" value=[form.get("q")]; } }
 }
 
@@ -120,7 +120,7 @@ fn select_rows<'a>(
     rows
 }
 
-fn render_heading(form: &FormFields, column: &str, label: &str) -> Markup {
+fn render_heading(form: &FormFields, column: &str, label: &str) -> Html {
     let (order, next) = match form.get("sort") {
         Some(sort) if sort == column => (Some("ascending"), "-"),
         Some(sort) if sort.strip_prefix('-') == Some(column) => (Some("descending"), ""),
@@ -136,7 +136,7 @@ fn render_heading(form: &FormFields, column: &str, label: &str) -> Markup {
     html! { th.less[column == "agent"] scope="col" aria-sort=[order] { a href=(address) { (label) } } }
 }
 
-fn render_filters(context: &PageContext, form: &FormFields) -> Markup {
+fn render_filters(context: &PageContext, form: &FormFields) -> Html {
     let locale = context.locale;
     html! {
         form.tile.row #filter method="get" action="/resources" role="search" data-filter {

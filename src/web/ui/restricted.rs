@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::View;
 use super::actions::{ActionTarget, render_buttons};
@@ -91,14 +91,14 @@ impl RestrictedView<'_> {
         nodes.filter_map(|it| it.get("uname")).collect()
     }
 
-    fn render_resource_state(&self, row: &ResourceRow) -> Markup {
+    fn render_resource_state(&self, row: &ResourceRow) -> Html {
         match self.is_status_readable(&row.parts) {
             true => status_badge(row.mood, self.locale.resource_state(&row.state)),
             false => status_badge(DashboardHealth::Unsure, self.locale.hidden_by_acls()),
         }
     }
 
-    fn render_locations(&self, row: &ResourceRow) -> Markup {
+    fn render_locations(&self, row: &ResourceRow) -> Html {
         let nodes = self.visible_nodes();
         let mut row = row.clone();
         let is_readable = self.is_status_readable(&row.parts);
@@ -186,7 +186,7 @@ impl RestrictedView<'_> {
         content
     }
 
-    fn render_node_state(&self, node: &NodeRow) -> Markup {
+    fn render_node_state(&self, node: &NodeRow) -> Html {
         let states = self
             .readable_cib
             .status()
@@ -199,7 +199,7 @@ impl RestrictedView<'_> {
         }
     }
 
-    fn render_operations(&self, id: &str) -> Markup {
+    fn render_operations(&self, id: &str) -> Html {
         let mut operations = OperationEvents::new();
         collect_operations(self.readable_cib.root(), &mut operations);
         let mut events: Vec<ClusterEventRecord> = operations.into_values().collect();
@@ -265,7 +265,7 @@ impl RestrictedView<'_> {
         PageContent::new(self.locale.configuration().to_owned(), body)
     }
 
-    fn configuration_tile(&self, text: &str) -> Markup {
+    fn configuration_tile(&self, text: &str) -> Html {
         let text = html! { pre tabindex="0" { (text) } };
         let title = self.locale.configuration();
         tile("configuration", title, "crm configure show", &text)

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{
     SourcedText, commands_tile, crm_message, isolated_name, percent_encode, render_headline,
@@ -162,7 +162,7 @@ pub(super) fn collect_events(context: &mut PageContext) -> Result<Vec<TimelineEv
 }
 
 /// Returns the severity, page title and headline.
-fn headline(locale: Locale, shown: &[&Incident]) -> (DashboardHealth, String, Markup) {
+fn headline(locale: Locale, shown: &[&Incident]) -> (DashboardHealth, String, Html) {
     let Some(worst) = shown.iter().find(|it| it.has_failure()) else {
         let (health, text) = match shown {
             [] => (DashboardHealth::Meant, locale.no_events_match()),
@@ -194,7 +194,7 @@ fn render_filter_form(
     dashboard: &ClusterDashboard,
     form: &FormFields,
     authors: &BTreeSet<&str>,
-) -> Markup {
+) -> Html {
     let rows = dashboard.resources.iter();
     let rows = rows.flat_map(|row| std::iter::once(row).chain(&row.members));
     let value = |name| form.get(name).unwrap_or_default();
@@ -225,7 +225,7 @@ fn render_filter_form(
     }
 }
 
-fn render_incident(locale: Locale, it: &Incident, max_events: usize) -> Markup {
+fn render_incident(locale: Locale, it: &Incident, max_events: usize) -> Html {
     let (from, until) = (it.start_ms(), it.end_ms());
     // A time axis would mislead if times are known only to the second.
     let exact = it.events.iter().filter(|it| !it.is_approximate).count() > 1;
@@ -273,7 +273,7 @@ fn render_incident(locale: Locale, it: &Incident, max_events: usize) -> Markup {
     }
 }
 
-fn render_row(locale: Locale, it: &TimelineEvent, axis: Option<(i64, i64)>) -> Markup {
+fn render_row(locale: Locale, it: &TimelineEvent, axis: Option<(i64, i64)>) -> Html {
     let took = it.until_ms - it.from_ms;
     html! {
         tr {
@@ -294,7 +294,7 @@ fn render_row(locale: Locale, it: &TimelineEvent, axis: Option<(i64, i64)>) -> M
 }
 
 /// Renders an event as a bar on the incident's time axis.
-fn render_bar(it: &TimelineEvent, from: i64, duration_ms: i64) -> Markup {
+fn render_bar(it: &TimelineEvent, from: i64, duration_ms: i64) -> Html {
     let at = |ms: i64| (ms - from) * AXIS_STEPS / duration_ms.max(1);
     let width = (at(it.until_ms) - at(it.from_ms)).max(AXIS_STEPS / 100);
     let start = at(it.from_ms).min(AXIS_STEPS - width);

@@ -1,6 +1,6 @@
 //! The effect of each node's loss on each service: `crm drill --all-single-failures` as a table.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{
     commands_tile, crm_message, render_headline, resource_link, status_badge, tile,
@@ -100,7 +100,7 @@ pub(super) fn render_view(context: &PageContext) -> PageContent {
 }
 
 /// Describes the predicted outcome for a resource.
-pub(super) fn render_outcome(locale: Locale, outcome: &DrillOutcome) -> Markup {
+pub(super) fn render_outcome(locale: Locale, outcome: &DrillOutcome) -> Html {
     let text = match outcome {
         DrillOutcome::Stays => locale.survives().to_owned(),
         DrillOutcome::Fewer { on, before } => {
@@ -117,7 +117,7 @@ pub(super) fn render_outcome(locale: Locale, outcome: &DrillOutcome) -> Markup {
 }
 
 /// Renders the predicted downtime, as a suffix to the outcome.
-pub(super) fn render_downtime(locale: Locale, result: &DrillResult, rsc: &str) -> Markup {
+pub(super) fn render_downtime(locale: Locale, result: &DrillResult, rsc: &str) -> Html {
     let found = result.interruption(rsc);
     let text = found.and_then(|it| locale.predicted_downtime(it));
     html! { @if let Some(text) = text { (locale.list_separator()) (text) } }

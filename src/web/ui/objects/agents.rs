@@ -1,6 +1,6 @@
 //! The first step in creating a resource or fence device: choosing its agent.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::route::ObjectRoute;
 use crate::i18n::Locale;
@@ -50,7 +50,7 @@ pub(super) fn render_view(
     rejected: Option<(&str, &Failure)>,
 ) -> PageContent {
     let (path, sources) = (ObjectRoute::New(kind).path(), installed_agents(kind));
-    let link = |agent: &AgentName| -> Markup {
+    let link = |agent: &AgentName| -> Html {
         let query = percent_encode(&agent.to_string());
         html! { a href=(format!("{path}?agent={query}")) { (agent.kind) } }
     };

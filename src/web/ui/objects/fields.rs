@@ -1,6 +1,6 @@
 //! Renders the fields of an object's form.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::i18n::Locale;
 use crate::ui::components::{crm_message, isolated_name, message_with_commands};
@@ -39,7 +39,7 @@ pub(super) fn control_id(field: &Field) -> String {
 }
 
 impl FieldRenderer<'_> {
-    pub(super) fn render_sections(&self) -> Markup {
+    pub(super) fn render_sections(&self) -> Html {
         html! { @for section in SECTIONS { (self.render_section(section)) } }
     }
 
@@ -74,7 +74,7 @@ impl FieldRenderer<'_> {
         }
     }
 
-    fn render_section(&self, section: FieldSection) -> Markup {
+    fn render_section(&self, section: FieldSection) -> Html {
         let all = self.form.fields.iter().filter(|it| it.section == section);
         let (advanced, common): (Vec<_>, Vec<_>) = all.partition(|it| it.is_advanced);
         let is_same_row = |one: &&Field, other: &&Field| match (&one.slot, &other.slot) {
@@ -103,7 +103,7 @@ impl FieldRenderer<'_> {
         }
     }
 
-    fn render_field(&self, field: &Field) -> Markup {
+    fn render_field(&self, field: &Field) -> Html {
         let (locale, id) = (self.locale, control_id(field));
         let label = html! {
             @if matches!(field.slot, Slot::Pair(..)) { code { (self.label(field)) } } @else { (self.label(field)) }
@@ -123,7 +123,7 @@ impl FieldRenderer<'_> {
     }
 
     /// Renders checkboxes with which the script fills in a device's targets.
-    fn render_node_choices(&self, field: &Field) -> Markup {
+    fn render_node_choices(&self, field: &Field) -> Html {
         let is_listed = |node: &str| field.input.split([' ', ',', ';']).any(|it| it == node);
         html! {
             @if field.lock.is_none() && matches!(&field.slot, Slot::Pair(_, name) if name == "pcmk_host_list") {
@@ -134,7 +134,7 @@ impl FieldRenderer<'_> {
         }
     }
 
-    fn render_operation(&self, row: &[&Field]) -> Markup {
+    fn render_operation(&self, row: &[&Field]) -> Html {
         let Some((used, settings)) = row.split_first() else {
             return html! {};
         };
@@ -150,7 +150,7 @@ impl FieldRenderer<'_> {
         }
     }
 
-    fn render_members(&self, field: &Field, choices: &[String]) -> Markup {
+    fn render_members(&self, field: &Field, choices: &[String]) -> Html {
         let mut members: Vec<&str> = field.input.split_whitespace().collect();
         let spare = choices.len().saturating_sub(members.len());
         members.extend(std::iter::repeat_n("", spare.min(SPARE_MEMBER_ROWS)));
@@ -163,7 +163,7 @@ impl FieldRenderer<'_> {
         }
     }
 
-    fn render_control(&self, field: &Field, has_help: bool) -> Markup {
+    fn render_control(&self, field: &Field, has_help: bool) -> Html {
         let (id, name, value) = (control_id(field), field.slot.key(), field.input.as_str());
         let described = match has_help {
             true => format!("{id}-problem {id}-help"),
@@ -203,7 +203,7 @@ impl FieldRenderer<'_> {
         }
     }
 
-    fn render_help(&self, field: &Field) -> Markup {
+    fn render_help(&self, field: &Field) -> Html {
         let locale = self.locale;
         let own = match (&field.slot, self.form.kind) {
             (Slot::Id, _) if !field.is_required => Some(locale.form_id_is_generated()),
@@ -248,7 +248,7 @@ impl FieldRenderer<'_> {
     }
 
     /// Renders the field's base value, and the place where its problem appears.
-    fn render_status(&self, field: &Field) -> Markup {
+    fn render_status(&self, field: &Field) -> Html {
         let (locale, id, key) = (self.locale, control_id(field), field.slot.key());
         let problem = field.problem.as_ref().filter(|_| self.shows_problems);
         html! {
@@ -272,7 +272,7 @@ impl FieldRenderer<'_> {
 
 /// Renders the options of a selection. The chosen value is listed even if it is not a choice, so
 /// that the browser returns it unchanged.
-fn render_options(choices: &[String], chosen: &str, empty: &str) -> Markup {
+fn render_options(choices: &[String], chosen: &str, empty: &str) -> Html {
     let is_listed = chosen.is_empty() || choices.iter().any(|it| it == chosen);
     html! {
         option value="" { (empty) }
@@ -289,7 +289,7 @@ pub(super) fn as_sentence(text: &str) -> String {
     }
 }
 
-fn describe_problem(locale: Locale, problem: &FieldProblem) -> Markup {
+fn describe_problem(locale: Locale, problem: &FieldProblem) -> Html {
     let text = match problem {
         FieldProblem::Expected(valid) => return locale.form_expected(&crm_message(valid)),
         FieldProblem::Missing => locale.form_missing(),

@@ -1,6 +1,6 @@
 //! Lists of configuration objects, with links to their forms.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::route::ObjectRoute;
 use crate::cib::config::{constraint::referenced_resources, options};
@@ -17,7 +17,7 @@ use systole_admin::change::form::{ObjectKind, find_object};
 use systole_admin::ops::object::is_resource;
 
 /// Renders the links between the list of objects and the text editor.
-pub(in crate::ui) fn render_tabs(locale: Locale, is_editor: bool) -> Markup {
+pub(in crate::ui) fn render_tabs(locale: Locale, is_editor: bool) -> Html {
     let current = |is_current: bool| is_current.then_some("page");
     html! {
         nav.tabs aria-label=(locale.configuration()) {
@@ -28,7 +28,7 @@ pub(in crate::ui) fn render_tabs(locale: Locale, is_editor: bool) -> Markup {
 }
 
 /// Renders a button that adds each kind of object, if the user has permission.
-pub(in crate::ui) fn render_add_buttons(context: &PageContext, kinds: &[ObjectKind]) -> Markup {
+pub(in crate::ui) fn render_add_buttons(context: &PageContext, kinds: &[ObjectKind]) -> Html {
     let section = if kinds.iter().any(|it| it.is_constraint()) {
         "constraints"
     } else {
@@ -45,7 +45,7 @@ pub(in crate::ui) fn render_add_buttons(context: &PageContext, kinds: &[ObjectKi
 }
 
 /// Renders a resource, its members and their constraints.
-pub(in crate::ui) fn render_related(context: &PageContext, id: &str) -> Markup {
+pub(in crate::ui) fn render_related(context: &PageContext, id: &str) -> Html {
     let configuration = context.cib().configuration();
     let resource = configuration.and_then(|all| find_object(all, id).ok());
     let parts = resource.into_iter().flat_map(Element::descendants);
@@ -125,7 +125,7 @@ fn section<'c>(
     section.into_iter().flat_map(Element::children)
 }
 
-fn render_table(context: &PageContext, objects: &[&Element]) -> Markup {
+fn render_table(context: &PageContext, objects: &[&Element]) -> Html {
     let (locale, is_writable) = (context.locale, context.writable());
     let all = section(context.cib(), "resources").flat_map(Element::descendants);
     let committed: std::collections::BTreeSet<&str> = all.filter_map(Element::id).collect();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use uuid::Uuid;
 
 use super::fields::{FieldRenderer, as_sentence, control_id};
@@ -234,8 +234,8 @@ fn handle_staged(context: &PageContext, form: &FormFields) -> PageResponse {
 /// The parts of a form's page.
 pub(super) struct FormPage<'a> {
     pub(super) title: String,
-    pub(super) introduction: Markup,
-    pub(super) fields: Markup,
+    pub(super) introduction: Html,
+    pub(super) fields: Html,
     pub(super) review: Review<'a>,
 }
 
@@ -260,7 +260,7 @@ impl FormPage<'_> {
 }
 
 /// Describes the agent of a primitive, or else the kind of object.
-fn introduce(locale: Locale, object: &ObjectForm) -> Markup {
+fn introduce(locale: Locale, object: &ObjectForm) -> Html {
     html! {
         @match &object.agent {
             None => p { (locale.form_kind_help(object.kind)) },
@@ -276,7 +276,7 @@ fn introduce(locale: Locale, object: &ObjectForm) -> Markup {
 }
 
 /// Lists the fields that prevent a preview, with links to them.
-fn explain_input(renderer: &FieldRenderer<'_>, path: &str) -> Markup {
+fn explain_input(renderer: &FieldRenderer<'_>, path: &str) -> Html {
     let (locale, object) = (renderer.locale, renderer.form);
     let rejected: Vec<_> = object.fields.iter().filter(|it| it.is_rejected()).collect();
     let alert = |sentence: &str| render_verdict(StatusStyle::ALERT, &html! { (sentence) });
@@ -295,7 +295,7 @@ fn explain_input(renderer: &FieldRenderer<'_>, path: &str) -> Markup {
 }
 
 /// Renders the object and those that refer to it in crm shell syntax.
-fn render_definition(locale: Locale, cib: &Cib, id: &str, note: Option<&str>) -> Markup {
+fn render_definition(locale: Locale, cib: &Cib, id: &str, note: Option<&str>) -> Html {
     let (secrets, configuration) = (masker_for(cib.root()), cib.configuration());
     let text = configuration.map(|all| masked_text_about(&secrets, all, &[id]));
     let body = html! {

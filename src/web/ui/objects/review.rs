@@ -1,6 +1,6 @@
 //! The preview beside an object's form, and the commit of the previewed change.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{route::ObjectRoute, staging};
 use crate::terms::CrmExit;
@@ -41,7 +41,7 @@ pub(super) fn submit(
 }
 
 /// Has the nodes log in to the fence devices of the change, and renders the result.
-fn render_device_test(context: &PageContext, change: &ChangeRequest, device: &str) -> Markup {
+fn render_device_test(context: &PageContext, change: &ChangeRequest, device: &str) -> Html {
     let (access, old) = (&mut *context.user_access(), context.cib());
     let Ok(new) = change.apply_to_copy(access, old.clone()) else {
         return html! {};
@@ -80,7 +80,7 @@ fn commit_reviewed(
 /// What the preview shows.
 pub(super) struct Review<'a> {
     /// The requested change, or an explanation of what is missing or wrong in the form.
-    pub(super) change: Result<&'a ChangeRequest, Markup>,
+    pub(super) change: Result<&'a ChangeRequest, Html>,
     /// Why the submitted change was not committed.
     pub(super) rejection: Option<FormRejection>,
     /// The fence device of the form, which can be tested.
@@ -93,7 +93,7 @@ pub(super) struct Review<'a> {
 
 impl Review<'_> {
     /// Computes the plan, and renders it with the form's buttons.
-    pub(super) fn render(&self, context: &PageContext, form: &FormFields) -> Markup {
+    pub(super) fn render(&self, context: &PageContext, form: &FormFields) -> Html {
         let (locale, allowed) = (
             context.locale,
             context.check_allowed(UiPermission::Configure),
@@ -158,11 +158,11 @@ impl Review<'_> {
 }
 
 /// Renders the sentence that sums up the preview.
-pub(super) fn render_verdict(style: StatusStyle, sentence: &Markup) -> Markup {
+pub(super) fn render_verdict(style: StatusStyle, sentence: &Html) -> Html {
     html! { p class=(format!("verdict {}", style.class)) { (render_icon(style.class)) span { (sentence) } } }
 }
 
-fn render_error(error: &FormRejection) -> Markup {
+fn render_error(error: &FormRejection) -> Html {
     html! {
         (render_verdict(StatusStyle::ALERT, &html! { (error.sentence) }))
         @if let Some(help) = &error.help { p { (help) } }

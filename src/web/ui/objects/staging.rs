@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::route::ObjectRoute;
 use crate::cib::{Cib, edit::configuration_of};
@@ -70,7 +70,7 @@ pub(super) fn with_staged(context: &PageContext, cib: Cib) -> Cib {
 }
 
 /// Renders the reminder of staged edits, if there are any.
-pub(in crate::ui) fn render_staged_banner(context: &PageContext) -> Markup {
+pub(in crate::ui) fn render_staged_banner(context: &PageContext) -> Html {
     let (locale, count) = (context.locale, staged(context).len());
     html! {
         @if count > 0 {

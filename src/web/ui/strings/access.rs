@@ -1,6 +1,6 @@
 //! UI strings for permissions, restricted views, failed submissions and incident export.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
@@ -15,7 +15,7 @@ texts! {
         de "Dieses Token erlaubt kein Fencing."
         zh "此令牌不允许隔离节点。"
     }
-    user_with_token(user: &Markup, token: &Markup) -> Markup {
+    user_with_token(user: &Html, token: &Html) -> Html {
         en "{user} (token {token})"
         de "{user} (Token {token})"
         zh "{user}（令牌 {token}）"
@@ -66,12 +66,12 @@ texts! {
         zh "请使用 `crm configure` 进行 ACL 允许的更改。"
     }
 
-    same_page_on(links: &Markup) -> Markup {
+    same_page_on(links: &Html) -> Html {
         en "Open this page on {links}"
         de "Diese Seite auf {links} öffnen"
         zh "在 {links} 上打开此页面"
     }
-    page_on_another_node(line: &Markup) -> Markup {
+    page_on_another_node(line: &Html) -> Html {
         en "This page is also available on another node: {line}"
         de "Diese Seite ist auch auf einem anderen Knoten verfügbar: {line}"
         zh "也可在另一个节点上访问此页面：{line}"

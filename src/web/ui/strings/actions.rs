@@ -1,6 +1,6 @@
 //! UI strings for actions on a resource, a node or an earlier configuration.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 use crate::ui::actions::UiActionKind;
@@ -127,7 +127,7 @@ texts! {
         }
     }
     /// The action as the subject of the preview sentence.
-    action_subject(kind: UiActionKind, target: &Markup) -> Markup {
+    action_subject(kind: UiActionKind, target: &Html) -> Html {
         en { kind:
             UiActionKind::Move => "Moving {target}",
             UiActionKind::Switchover => "Switching {target} over",
@@ -186,22 +186,22 @@ texts! {
             UiActionKind::Undo => "撤销更改 {target} ",
         }
     }
-    moving_to(target: &Markup, node: &Markup) -> Markup {
+    moving_to(target: &Html, node: &Html) -> Html {
         en "Moving {target} to {node}"
         de "Das Verschieben von {target} auf {node}"
         zh "将 {target} 移动到 {node} "
     }
-    switching_to(target: &Markup, node: &Markup) -> Markup {
+    switching_to(target: &Html, node: &Html) -> Html {
         en "Switching {target} over to {node}"
         de "Das Umschalten von {target} auf {node}"
         zh "将 {target} 的主实例切换到 {node} "
     }
-    is_deferred(subject: &Markup) -> Markup {
+    is_deferred(subject: &Html) -> Html {
         en "{subject} cannot take effect yet. The preference is saved and applies as soon as possible."
         de "{subject} kann noch nicht wirksam werden. Die Präferenz wird gespeichert und gilt, sobald es möglich ist."
         zh "{subject}暂时无法生效。该偏好会被保存，并在条件允许时生效。"
     }
-    banning_from(target: &Markup, node: &Markup) -> Markup {
+    banning_from(target: &Html, node: &Html) -> Html {
         en "Banning {target} from {node}"
         de "Das Sperren von {target} auf {node}"
         zh "禁止 {target} 在 {node} 上运行"

@@ -1,6 +1,6 @@
 //! UI strings for the configuration history.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
@@ -19,8 +19,8 @@ texts! {
         de "Änderung {change} von {user}."
         zh "更改 {change}，由 {user} 提交。"
     }
-    on_node(node: &Markup) -> Markup { en "on {node}" de "auf {node}" zh "在 {node} 上" }
-    with_tool(tool: &Markup) -> Markup { en "with {tool}" de "mit {tool}" zh "使用 {tool}" }
+    on_node(node: &Html) -> Html { en "on {node}" de "auf {node}" zh "在 {node} 上" }
+    with_tool(tool: &Html) -> Html { en "with {tool}" de "mit {tool}" zh "使用 {tool}" }
     all_changes { en "All changes" de "Alle Änderungen" zh "全部更改" }
     change_diff { en "Diff" de "Diff" zh "差异" }
     diff_unavailable {

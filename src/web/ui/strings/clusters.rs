@@ -1,6 +1,6 @@
 //! UI strings for the multi-cluster overview.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
@@ -9,13 +9,13 @@ texts! {
     cluster { en "Cluster" de "Cluster" zh "集群" }
     cluster_status { en "Status" de "Status" zh "状态" }
     checking { en "checking" de "wird geprüft" zh "正在检查" }
-    not_responding_since(time: &Markup) -> Markup {
+    not_responding_since(time: &Html) -> Html {
         en "not responding since {time}"
         de "antwortet nicht seit {time}"
         zh "自 {time} 起无响应"
     }
     /// The web server has had no response since it started.
-    not_responding_since_at_least(time: &Markup) -> Markup {
+    not_responding_since_at_least(time: &Html) -> Html {
         en "not responding since {time} or earlier"
         de "antwortet nicht seit {time} oder früher"
         zh "自 {time} 或更早起无响应"

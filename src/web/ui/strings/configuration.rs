@@ -1,6 +1,6 @@
 //! UI strings for the configuration editor.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
@@ -46,7 +46,7 @@ texts! {
         de "Noch wurde nichts geändert."
         zh "尚未做任何更改。"
     }
-    error_in_line(line: usize, why: &Markup) -> Markup {
+    error_in_line(line: usize, why: &Html) -> Html {
         en "Error in line {line}: {why}."
         de "Fehler in Zeile {line}: {why}."
         zh "第 {line} 行有错误：{why}。"

@@ -1,6 +1,6 @@
 //! UI strings for the layout around each view.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
@@ -16,7 +16,7 @@ texts! {
     skip_to_content { en "Skip to content" de "Zum Inhalt springen" zh "跳到正文" }
     this_machine { en "this machine" de "dieser Rechner" zh "本机" }
 
-    stale_since(node: &Markup, time: &Markup) -> Markup {
+    stale_since(node: &Html, time: &Html) -> Html {
         en "This page is out of date: {node} last responded {time} ago. Resources may have moved \
              since."
         de "Diese Seite ist veraltet: {node} hat zuletzt vor {time} geantwortet. Ressourcen \
@@ -28,7 +28,7 @@ texts! {
         de "Diese Seite ist auch auf den anderen Clusterknoten verfügbar."
         zh "也可在集群的其他节点上访问此页面。"
     }
-    seen_from(node: &Markup) -> Markup {
+    seen_from(node: &Html) -> Html {
         en "Seen from {node}."
         de "Aus Sicht von {node}."
         zh "以 {node} 的视角显示。"
@@ -55,7 +55,7 @@ texts! {
     }
     as_of { en "as of" de "Stand" zh "截至" }
 
-    logged_in_as(user: &Markup) -> Markup {
+    logged_in_as(user: &Html) -> Html {
         en "Logged in as {user}."
         de "Angemeldet als {user}."
         zh "当前用户：{user}。"
@@ -67,7 +67,7 @@ texts! {
     log_out { en "Log out" de "Abmelden" zh "退出登录" }
 
     unconfirmed_change { en "Unconfirmed change" de "Unbestätigte Änderung" zh "未确认的更改" }
-    rollback_countdown(change: u64, user: &Markup, when: &Markup) -> Markup {
+    rollback_countdown(change: u64, user: &Html, when: &Html) -> Html {
         en "<strong>Change {change} by {user} rolls back {when}</strong> unless it is confirmed."
         de "<strong>Änderung {change} von {user} wird {when} zurückgerollt</strong>, falls sie \
              nicht bestätigt wird."

@@ -1,13 +1,13 @@
 //! UI strings for virtual servers and VRRP.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
 texts! {
     real_servers { en "Real servers" de "Real-Server" zh "真实服务器" }
     server { en "Server" de "Server" zh "服务器" }
-    seen_from_node(node: &Markup) -> Markup { en "From {node}" de "Von {node} aus" zh "{node} 视角" }
+    seen_from_node(node: &Html) -> Html { en "From {node}" de "Von {node} aus" zh "{node} 视角" }
     server_quorum { en "Quorum" de "Quorum" zh "仲裁" }
     has_quorum { en "yes" de "ja" zh "已达到" }
     no_quorum_of_servers { en "no" de "nein" zh "未达到" }

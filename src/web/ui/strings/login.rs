@@ -1,6 +1,6 @@
 //! UI strings for login and logout.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
@@ -41,7 +41,7 @@ texts! {
         zh "该命令会输出链接和验证码，{minutes} 分钟内有效。打开链接即可直接登录。"
     }
     or_type_the_code { en "Or enter the code" de "Oder den Code eingeben" zh "或输入验证码" }
-    code_example(code: &Markup) -> Markup { en "Example: {code}" de "Beispiel: {code}" zh "示例：{code}" }
+    code_example(code: &Html) -> Html { en "Example: {code}" de "Beispiel: {code}" zh "示例：{code}" }
     log_out_prompt { en "Log out of this cluster?" de "Von diesem Cluster abmelden?" zh "要退出此集群的登录吗？" }
     stay_logged_in { en "Cancel" de "Abbrechen" zh "取消" }
 }

@@ -1,6 +1,6 @@
 //! UI strings for the forms that create, edit and delete configuration objects.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 use systole_admin::change::form::{FieldSection, ObjectKind};
@@ -338,7 +338,7 @@ texts! {
         de "Weitere Einstellungen ({count})"
         zh "更多设置（{count}）"
     }
-    form_default(value: &Markup) -> Markup {
+    form_default(value: &Html) -> Html {
         en "Default: {value}"
         de "Standard: {value}"
         zh "默认值：{value}"
@@ -418,7 +418,7 @@ texts! {
         de "Diese Auswahl ist nicht verfügbar. Wählen Sie eine andere."
         zh "此选项不可用，请另选一项。"
     }
-    form_expected(valid: &Markup) -> Markup {
+    form_expected(valid: &Html) -> Html {
         en "Expected {valid}."
         de "Erwartet: {valid}."
         zh "应为：{valid}。"
@@ -444,7 +444,7 @@ texts! {
         de "Eine Gruppe kann keinen Klon enthalten. Wählen Sie eines von beiden."
         zh "组不能包含克隆，请二选一。"
     }
-    form_conflict(value: &Markup) -> Markup {
+    form_conflict(value: &Html) -> Html {
         en "Another user has changed this to {value}."
         de "Ein anderer Benutzer hat dies in {value} geändert."
         zh "其他用户已将此项更改为 {value}。"

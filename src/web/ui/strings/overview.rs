@@ -1,6 +1,6 @@
 //! UI strings for the overview.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::{Locale, texts};
 use systole_admin::analysis::dashboard::DashboardResourceState;
@@ -138,12 +138,12 @@ texts! {
         de "Schutz"
         zh "保护机制"
     }
-    fence_device(devices: &Markup) -> Markup {
+    fence_device(devices: &Html) -> Html {
         en "fence device: {devices}"
         de "Fence-Gerät: {devices}"
         zh "隔离设备：{devices}"
     }
-    proof_of_loss(proof: &Markup) -> Markup {
+    proof_of_loss(proof: &Html) -> Html {
         en "proof of loss: {proof}"
         de "Ausfallnachweis: {proof}"
         zh "失效确认：{proof}"

@@ -1,16 +1,16 @@
 //! UI strings for the preview of a change.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
 texts! {
-    has_risks(subject: &Markup) -> Markup {
+    has_risks(subject: &Html) -> Html {
         en "{subject} has risks: read the warnings."
         de "{subject} birgt Risiken: Lesen Sie die Warnungen."
         zh "{subject}存在风险：请阅读警告。"
     }
-    has_conflicts(subject: &Markup) -> Markup {
+    has_conflicts(subject: &Html) -> Html {
         en "{subject} conflicts with another change: read the warnings."
         de "{subject} steht im Konflikt mit einer anderen Änderung: Lesen Sie die Warnungen."
         zh "{subject}与另一项更改冲突：请阅读警告。"
@@ -25,9 +25,9 @@ texts! {
         de "Ihre Eingabe bleibt erhalten. Prüfen Sie den Änderungsverlauf; erneutes Übernehmen schadet nicht."
         zh "您的输入已保留。请查看更改历史；再次提交不会造成影响。"
     }
-    still_running(command: &Markup) -> Markup { en "{command} is still running." de "{command} läuft noch." zh "{command} 仍在运行。" }
-    has_succeeded(command: &Markup) -> Markup { en "{command} has succeeded." de "{command} war erfolgreich." zh "{command} 已成功。" }
-    has_failed(command: &Markup, why: &Markup) -> Markup {
+    still_running(command: &Html) -> Html { en "{command} is still running." de "{command} läuft noch." zh "{command} 仍在运行。" }
+    has_succeeded(command: &Html) -> Html { en "{command} has succeeded." de "{command} war erfolgreich." zh "{command} 已成功。" }
+    has_failed(command: &Html, why: &Html) -> Html {
         en "{command} has failed: {why}."
         de "{command} ist fehlgeschlagen: {why}."
         zh "{command} 失败：{why}。"
@@ -36,23 +36,23 @@ texts! {
     /// The subject of the preview sentence for a configuration change.
     this { en "This" de "Das" zh "此更改" }
 
-    changes_nothing(subject: &Markup) -> Markup { en "{subject} changes nothing." de "{subject} ändert nichts." zh "{subject}不会改变任何内容。" }
-    interrupts_nothing(subject: &Markup) -> Markup {
+    changes_nothing(subject: &Html) -> Html { en "{subject} changes nothing." de "{subject} ändert nichts." zh "{subject}不会改变任何内容。" }
+    interrupts_nothing(subject: &Html) -> Html {
         en "{subject} causes no downtime."
         de "{subject} verursacht keine Unterbrechung."
         zh "{subject}不会中断任何服务。"
     }
-    stops(subject: &Markup, services: &str) -> Markup {
+    stops(subject: &Html, services: &str) -> Html {
         en "{subject} leaves {services} stopped."
         de "{subject} stoppt {services}."
         zh "{subject}会停止 {services}。"
     }
-    interrupts(subject: &Markup, services: &str, time: &str) -> Markup {
+    interrupts(subject: &Html, services: &str, time: &str) -> Html {
         en "{subject} interrupts {services} {time}."
         de "{subject} unterbricht {services} {time}."
         zh "{subject}会中断 {services}，{time}。"
     }
-    stops_and_interrupts(subject: &Markup, stopped: &str, services: &str, time: &str) -> Markup {
+    stops_and_interrupts(subject: &Html, stopped: &str, services: &str, time: &str) -> Html {
         en "{subject} leaves {stopped} stopped, and interrupts {services} {time}."
         de "{subject} stoppt {stopped} und unterbricht {services} {time}."
         zh "{subject}会停止 {stopped}，并中断 {services}，{time}。"

@@ -1,6 +1,6 @@
 //! UI strings for the resource pages.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 
@@ -39,7 +39,7 @@ texts! {
     simulated { en "simulated" de "simuliert" zh "模拟结果" }
 
     resource_events { en "Events" de "Ereignisse" zh "事件" }
-    agent_printed(op: &str, node: &str, when: &Markup) -> Markup {
+    agent_printed(op: &str, node: &str, when: &Html) -> Html {
         en "Agent output before {op} failed on {node}, {when}"
         de "Ausgabe des Agenten, bevor {op} auf {node} fehlschlug, {when}"
         zh "{op} 在 {node} 上失败前代理的输出，{when}"
@@ -48,14 +48,14 @@ texts! {
     if_its_node_fails { en "If its node fails" de "Wenn ihr Knoten ausfällt" zh "如果所在节点故障" }
     runs_nowhere { en "It is not running on any node." de "Die Ressource läuft auf keinem Knoten." zh "未在任何节点运行。" }
     computing_forecast { en "Computing the forecast." de "Die Prognose wird berechnet." zh "正在计算预测。" }
-    if_node_fails(node: &Markup) -> Markup { en "If {node} fails:" de "Wenn {node} ausfällt:" zh "如果 {node} 故障：" }
+    if_node_fails(node: &Html) -> Html { en "If {node} fails:" de "Wenn {node} ausfällt:" zh "如果 {node} 故障：" }
 
     moves_and_bans { en "Moves and bans" de "Verschiebungen und Sperren" zh "移动和禁止" }
-    banned_from(node: &Markup) -> Markup { en "Banned from {node}" de "Gesperrt auf {node}" zh "禁止在 {node} 上运行" }
-    moved_to(node: &Markup) -> Markup { en "Moved to {node}" de "Verschoben auf {node}" zh "已移动到 {node}" }
+    banned_from(node: &Html) -> Html { en "Banned from {node}" de "Gesperrt auf {node}" zh "禁止在 {node} 上运行" }
+    moved_to(node: &Html) -> Html { en "Moved to {node}" de "Verschoben auf {node}" zh "已移动到 {node}" }
     some_nodes { en "some nodes" de "einigen Knoten" zh "部分节点" }
-    by_user(user: &Markup) -> Markup { en "by {user}" de "von {user}" zh "由 {user} 设置" }
-    expires(when: &Markup) -> Markup { en "expires {when}" de "läuft {when} ab" zh "{when}到期" }
+    by_user(user: &Html) -> Html { en "by {user}" de "von {user}" zh "由 {user} 设置" }
+    expires(when: &Html) -> Html { en "expires {when}" de "läuft {when} ab" zh "{when}到期" }
     until_cleared { en "until cleared" de "bis zur Aufhebung" zh "直到清除" }
     no_moves {
         en "None. The cluster chooses the placement."

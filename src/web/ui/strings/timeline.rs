@@ -1,6 +1,6 @@
 //! UI strings for the timeline.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::texts;
 use crate::ui::incident::TimelineEventKind;
@@ -27,7 +27,7 @@ texts! {
     }
     no_events_match { en "No events match the filter." de "Keine Ereignisse entsprechen dem Filter." zh "没有符合筛选条件的事件。" }
     nothing_failed { en "No recent failures." de "Keine Fehler in letzter Zeit." zh "近期没有故障。" }
-    incident_with_outage(incident: &Markup, service: &str, time: &str) -> Markup {
+    incident_with_outage(incident: &Html, service: &str, time: &str) -> Html {
         en "{incident}; {service} was down for {time}."
         de "{incident}; {service} war für {time} ausgefallen."
         zh "{incident}；{service} 中断 {time}。"

@@ -1,6 +1,6 @@
 //! UI strings for the node failure forecast.
 
-use maud::Markup;
+use maud::Html;
 
 use crate::i18n::{Locale, texts};
 use crate::terms::span;
@@ -72,7 +72,7 @@ texts! {
         de "AUSFALL: läuft auf {nodes}, aber keine Instanz ist hochgestuft"
         zh "中断：在 {nodes} 上运行，但没有已提升的实例"
     }
-    lost_because(why: &Markup) -> Markup { en "LOST: {why}" de "AUSFALL: {why}" zh "中断：{why}" }
+    lost_because(why: &Html) -> Html { en "LOST: {why}" de "AUSFALL: {why}" zh "中断：{why}" }
     downtime_expected(time: &str) {
         en "{time} after the loss is proven"
         de "{time} nach dem Ausfallnachweis"
