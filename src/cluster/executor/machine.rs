@@ -10,9 +10,10 @@
 //! Two rules prevent a resource from being started twice. First, a command waits until its pending
 //! entry is on disk on a majority, because a new coordinator knows only the CIB. Second, once the
 //! executor sees a newer term, it never starts an operation from an older term. That operation's
-//! coordinator is deposed, and the successor may have decided differently. A node without quorum is
-//! its own coordinator and cannot be deposed: it must stop its resources even while other nodes
-//! hold elections.
+//! coordinator is deposed, and the successor may have decided differently. A node that is cut off
+//! sees no term, so a start that has waited for a delay or a slot needs another commit. A node
+//! without quorum is its own coordinator and cannot be deposed: it must stop its resources even
+//! while other nodes hold elections.
 //!
 //! A stop does not wait for its pending entry, so until the entry is committed only this node knows
 //! about the stop. In the meantime, a newer coordinator may request a start on this node. That
@@ -88,6 +89,8 @@ pub struct Machine {
     /// Expiry time of the run lease. No resource may be started after this time. `None` if no lease
     /// applies, for example when this node acts without quorum.
     lease: Option<Mono>,
+    /// When one of this node's pending entries was last committed.
+    last_commit: Mono,
     /// Whether this node acts without quorum. All commands then come from this node's own
     /// coordinator, and the terms of other nodes are ignored.
     pub(super) is_isolated: bool,
@@ -128,6 +131,7 @@ impl Machine {
             unrecorded_stops: BTreeMap::new(),
             accepted_keys: VecDeque::new(),
             lease: None,
+            last_commit: Mono(0),
             is_isolated: false,
             suspended: BTreeMap::new(),
             journal: OperationJournal::default(),
@@ -169,6 +173,7 @@ impl Machine {
             Event::Command(command) => self.on_command(now, *command, effects),
             Event::TermSeen(term) => self.on_term_seen(term, effects),
             Event::PendingWritten(call) => {
+                self.last_commit = now.mono;
                 self.on_pending_committed(call);
                 self.on_pending_stop_settled(call, effects);
             }

@@ -10,6 +10,9 @@ const MONITOR_SLOT_MS: u64 = 5_000;
 /// coordinator does not time it out.
 pub(super) const MAX_QUEUE_WAIT_MS: u64 = 5_000;
 
+/// A commit shows for this long that the coordinator has no successor: no election is faster.
+pub(super) const COMMIT_VALID_MS: u64 = 250;
+
 /// The operations that share a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Pool {
@@ -57,7 +60,10 @@ impl Machine {
             used[Pool::of(&running.op) as usize] += 1;
         }
         (self.slot_due, self.has_backlog) = (None, false);
-        for id in self.ready_resources(now, effects) {
+        let ready = self.ready_resources(now, effects);
+        let may_be_cut_off = now.mono.since(self.last_commit) > COMMIT_VALID_MS;
+        let mut awaits_commit = !ready.is_empty() && may_be_cut_off && self.awaits_commit();
+        for id in ready {
             let run = RunId(self.next_run);
             let rsc = self.resources.get_mut(&id).expect("ready resources exist");
             let op = rsc
@@ -84,6 +90,13 @@ impl Machine {
                 self.slot_due = Some(next_release);
                 continue;
             }
+            if may_be_cut_off && needs_lease(&op.command) && is_reported_pending(&op.command) {
+                // One commit releases all that wait.
+                if !std::mem::replace(&mut awaits_commit, true) {
+                    op.report_pending_entry(now.wall_s, effects);
+                }
+                continue;
+            }
             assert!(
                 rsc.running.is_none(),
                 "one operation at a time per resource"
@@ -97,6 +110,12 @@ impl Machine {
                 self.pass_suspended_addresses(now, call);
             }
         }
+    }
+
+    /// Whether an operation waits for the commit of its pending entry.
+    fn awaits_commit(&self) -> bool {
+        let mut heads = (self.resources.awake.values()).filter_map(|it| it.queue.front());
+        heads.any(|op| op.entry == PendingEntryState::Awaited)
     }
 
     /// Reports the pending entries that are due, and returns the resources whose next operation may

@@ -5,6 +5,7 @@ use crate::executor::Parameter;
 use crate::terms::NodeName;
 
 mod coordinators;
+mod cut_off;
 mod inherited;
 mod interrupted;
 mod known_results;
