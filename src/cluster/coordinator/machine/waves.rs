@@ -53,3 +53,67 @@ impl Waves {
         self.work.keys().map(String::as_str)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::schedule::PlanReason;
+    use super::*;
+    use crate::{graph, xml};
+
+    fn cib(resource: &str, node: &str) -> Cib {
+        let text = format!(
+            "<cib><configuration><resources><primitive id='{resource}'/></resources></configuration>\
+             <status><node_state id='{node}'/></status></cib>"
+        );
+        Cib::parse(&text, &xml::Limits::default()).expect("a CIB")
+    }
+
+    /// Plans the stops of these resources, and returns which of them an operator has requested.
+    fn plan(waves: &mut Waves, number: u64, cib: Cib, stops: &[&str]) -> Vec<bool> {
+        let synapses = (1..).zip(stops).map(|(id, rsc)| {
+            format!(
+                "<synapse id='{id}'><action_set><rsc_op id='{id}' operation='stop' \
+                 operation_key='{rsc}_stop_0' on_node='n1' on_node_uuid='1'>\
+                 <primitive id='{rsc}' class='ocf' provider='x' type='D'/><attributes/></rsc_op>\
+                 </action_set><inputs/></synapse>"
+            )
+        });
+        let text = format!(
+            "<transition_graph cluster-delay='60s' transition_id='1'>{}</transition_graph>",
+            String::from_iter(synapses)
+        );
+        let root = xml::parse(&text, &xml::Limits::default()).expect("valid XML");
+        let graph = graph::read(&root).expect("a graph");
+        let request = PlanRequest {
+            reason: PlanReason::StateChanged,
+            cib,
+            outstanding: Vec::new(),
+            untracked: Vec::new(),
+            earlier: Vec::new(),
+        };
+        waves.update(number, &request, &graph);
+        Vec::from_iter(graph.actions().map(|it| waves.of(it).is_requested))
+    }
+
+    #[test]
+    fn only_work_that_a_configuration_change_causes_is_requested() {
+        let mut waves = Waves::settled(&cib("x", "1"));
+        assert_eq!(plan(&mut waves, 1, cib("y", "1"), &["a"]), [true]);
+        assert_eq!(
+            plan(&mut waves, 2, cib("y", "2"), &["a", "b"]),
+            [true, false]
+        );
+        assert_eq!(
+            plan(&mut waves, 3, cib("z", "2"), &["a", "b", "c"]),
+            [true, false, true]
+        );
+    }
+
+    #[test]
+    fn the_first_plan_of_a_coordinator_is_a_recovery() {
+        assert_eq!(
+            plan(&mut Waves::default(), 1, cib("x", "1"), &["a"]),
+            [false]
+        );
+    }
+}
