@@ -227,18 +227,18 @@ impl ProblemTracker {
         {
             (problem.latest, course.rewritten) = (latest.text.clone(), at.now);
         }
-        if let Some(since) = course
-            .healthy_since
-            .filter(|it| at.now.since(*it) >= course.quiet_ms)
-        {
+        let Some(since) = course.healthy_since else {
+            return;
+        };
+        if at.now.since(since) >= course.quiet_ms {
             course.is_over = true;
             problem.until_ms = Some(at.wall_ms(since).max(problem.from_ms));
-            problem.latest = seen
-                .states
-                .get(subject)
-                .cloned()
-                .unwrap_or_else(|| format!("{subject}: the problem no longer occurs"));
             problem.untold_of_end = at.recipients.to_vec();
+        }
+        // The text of a failure stays true, but that of a symptom does not.
+        if !problem.is_open() || problem.kind != ProblemKind::ServiceFailed {
+            problem.latest = (seen.states.get(subject).cloned())
+                .unwrap_or_else(|| format!("{subject}: the problem no longer occurs"));
         }
     }
 }
@@ -336,6 +336,23 @@ mod tests {
         assert_eq!(
             [kind_after(5), kind_after(30)],
             [ProblemKind::ServiceFailed, ProblemKind::ServiceDown]
+        );
+    }
+
+    #[test]
+    fn an_outage_shows_the_recovery_before_it_is_closed() {
+        let record = run(32, |second, seen, _| {
+            seen.states.insert(WEB.into(), "web runs on h2".into());
+            if second < 30 {
+                seen.symptoms
+                    .insert(WEB.into(), symptom(ProblemKind::ServiceDown));
+                seen.down.insert(WEB.into());
+            }
+        });
+        assert!(record[0].is_open());
+        assert_eq!(
+            [&record[0].cause, &record[0].latest],
+            ["text", "web runs on h2"]
         );
     }
 
