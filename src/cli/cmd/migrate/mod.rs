@@ -44,7 +44,7 @@ pub struct MigrateArgs {
         short = 'e',
         long,
         value_name = "COMMAND",
-        default_value = "ssh -o BatchMode=yes -o ConnectTimeout=10"
+        default_value = "ssh -o BatchMode=yes -o ConnectTimeout=10 -o LogLevel=ERROR"
     )]
     rsh: String,
 }
