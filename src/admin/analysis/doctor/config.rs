@@ -5,7 +5,12 @@ use std::collections::BTreeSet;
 
 use super::{DoctorInput, Finding, Severity};
 use crate::{
-    analysis::{forecast, quorum::VoterAvailability, validate},
+    analysis::{
+        forecast,
+        problem_record::{ProblemKind, recorded_problems},
+        quorum::VoterAvailability,
+        validate,
+    },
     cib::config::moves::Move,
     policy::{
         DateVerdict, evaluate_date,
@@ -379,6 +384,9 @@ fn check_failover_history(input: &DoctorInput<'_>) -> Vec<Finding> {
         })
     });
     let runs = BTreeSet::from_iter(runs.filter_map(|it| Some((it.rsc?, it.node))));
+    // A lost node's history is erased, but its problem names the resources that it ran.
+    let mut losses = recorded_problems(input.cib);
+    losses.retain(|it| it.kind == ProblemKind::NodeLost);
     let mut found = Vec::new();
     for rsc in facts.rscs.indexes() {
         let it = &facts.rscs[rsc];
@@ -395,14 +403,18 @@ fn check_failover_history(input: &DoctorInput<'_>) -> Vec<Finding> {
         if !is_single_instance {
             continue;
         }
-        let ran_elsewhere =
-            (facts.nodes.indexes()).any(|on| on != *node && runs.contains(&(rsc, on)));
+        let current_node = &facts.nodes[*node].name;
+        let has_failed_over =
+            (losses.iter().filter_map(|it| it.about.split_first())).any(|(lost, ran)| {
+                lost != current_node.as_str() && ran.contains(&it.xml_id.to_string())
+            });
+        let ran_elsewhere = has_failed_over
+            || (facts.nodes.indexes()).any(|on| on != *node && runs.contains(&(rsc, on)));
         let allowed = it
             .allowed
             .iter()
             .filter(|(_, entry)| entry.score > Score::MINUS_INFINITY);
         if !ran_elsewhere && allowed.count() > 1 {
-            let current_node = &facts.nodes[*node].name;
             found.push(Finding {
                 severity: Severity::Note,
                 kind: "never-failed-over",

@@ -1,6 +1,7 @@
 //! Tests of `crm doctor` findings on small clusters.
 
 use super::*;
+use crate::analysis::problem_record::{ProblemKind, RecordedProblem, update_command};
 use crate::ops::facts::facts_of;
 use crate::raft::{Member, MemberRole};
 use crate::terms::NodeId;
@@ -150,7 +151,8 @@ fn reports_single_points_of_failure_and_untested_failover() {
     let lrm = parse(&lrm, &Limits::CIB).expect("well-formed");
     let states = root.child_or_new("status");
     states.children_mut().next().expect("n1").push(lrm);
-    let found = run_doctor(&Cib::new(root), None, &[]);
+    let cib = Cib::new(root);
+    let found = run_doctor(&cib, None, &[]);
     let lost = found.iter().find(|it| it.kind == "single-point");
     let lost = lost.expect("n1 is a single point of failure");
     assert_eq!(
@@ -158,6 +160,15 @@ fn reports_single_points_of_failure_and_untested_failover() {
         "without n1, pinned would be lost: no node may run it (n1: it is offline; n2: location l)"
     );
     assert!(has(&found, "never-failed-over", "db"));
+    for (lost, is_untested) in [("n1", true), ("n2", false)] {
+        let loss = RecordedProblem {
+            about: vec![lost.into(), "db".into()],
+            ..RecordedProblem::new(ProblemKind::NodeLost, &format!("node {lost}"), "", "", 0)
+        };
+        let record = update_command(&[], &[loss]).expect("a change");
+        let found = run_doctor(&crate::cib::apply(&cib, &record).cib, None, &[]);
+        assert_eq!(has(&found, "never-failed-over", "db"), is_untested);
+    }
 }
 
 #[test]
