@@ -733,13 +733,12 @@ impl<'a> CellRun<'a> {
     /// Status shows each service where it writes.
     fn check_status_matches(&mut self) {
         let matches = |run: &Self| {
+            // The ledger is not read while status runs, and would be stale afterwards.
+            let hosts = ["app", "unit"].map(|it| (it, run.host_of(it)));
             let status = run.status().unwrap_or_default();
             let is_broken =
                 |it| matches!(run.cell.fault.impact, Impact::BreaksStop(broken) if broken == it);
-            let is_shown = |it| shown_host(&status, it) == run.host_of(it);
-            ["app", "unit"]
-                .into_iter()
-                .all(|it| is_broken(it) || is_shown(it))
+            (hosts.into_iter()).all(|(it, host)| is_broken(it) || shown_host(&status, it) == host)
         };
         if self.poll(REPORT_LIMIT_S, matches) {
             return;
