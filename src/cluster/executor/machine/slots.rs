@@ -10,7 +10,7 @@ const MONITOR_SLOT_MS: u64 = 5_000;
 /// coordinator does not time it out.
 pub(super) const MAX_QUEUE_WAIT_MS: u64 = 5_000;
 
-/// A commit shows for this long that the coordinator has no successor: no election is faster.
+/// How long a confirmed commit lets starts begin. Replacing a leader usually takes longer.
 pub(super) const COMMIT_VALID_MS: u64 = 250;
 
 /// The operations that share a limit.
