@@ -98,6 +98,10 @@ pub fn takeover_delays(
                 {
                     TakeoverDelay::Confirmation
                 }
+                // The entry of a failed stop does not expire with its budget.
+                LeaseExpiryAction::Stop if owner.stop_failed() => {
+                    watchdog.unwrap_or(TakeoverDelay::Confirmation)
+                }
                 LeaseExpiryAction::Ignore => continue,
                 LeaseExpiryAction::Stop | LeaseExpiryAction::Demote => {
                     let budget = TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms + it.budget_ms));
@@ -170,8 +174,9 @@ pub(crate) fn describe_wait(
     ))
 }
 
-/// Returns one line for each offline node that may still run resources, with the remedy.
-pub fn describe_blocking_nodes(cib: &Cib) -> Vec<String> {
+/// Returns one line for each offline node that may still run resources: whether the wait ends by
+/// itself, and the remedy.
+pub fn describe_blocking_nodes(cib: &Cib, facts: &Facts) -> Vec<String> {
     let mut by_node: BTreeMap<&str, Vec<OwnershipEntry<'_>>> = BTreeMap::new();
     for owner in blocking_owners(cib) {
         by_node.entry(owner.node()).or_default().push(owner);
@@ -183,8 +188,21 @@ pub fn describe_blocking_nodes(cib: &Cib) -> Vec<String> {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
+        let delays = takeover_delays(cib, facts, None, &[node.to_owned()]);
+        let timed_ms = |owner: &OwnershipEntry<'_>| match delays.get(owner.base_resource())? {
+            TakeoverDelay::Watchdog(ms) | TakeoverDelay::Budget(ms) => Some(*ms),
+            TakeoverDelay::Fencing(_) | TakeoverDelay::Confirmation => None,
+        };
+        let all_ms: Option<Vec<u64>> = owners.iter().map(timed_ms).collect();
+        let end = match all_ms.and_then(|it| it.into_iter().max()) {
+            Some(ms) => format!(
+                "The wait ends by itself about {} after the loss. ",
+                readable(ms)
+            ),
+            None => String::new(),
+        };
         format!(
-            "RECOVERY BLOCKED: {}{more} may still be active on {node}. If {node} is off, or you \
+            "RECOVERY BLOCKED: {}{more} may still be active on {node}. {end}If {node} is off, or you \
              have stopped these resources there: crm node clearstate {node}",
             names.join(", ")
         )
@@ -222,6 +240,10 @@ mod tests {
     use crate::xml::{Limits, parse};
 
     fn cib(n2: &str) -> Cib {
+        cib_with_vm(n2, "on-loss='keep'")
+    }
+
+    fn cib_with_vm(n2: &str, vm: &str) -> Cib {
         let text = format!(
             "<cib validate-with='pacemaker-4.0' have-quorum='1' dc-uuid='1' epoch='5'><configuration>\
              <crm_config><cluster_property_set id='o'><nvpair id='s' name='stonith-enabled' value='false'/>\
@@ -232,7 +254,7 @@ mod tests {
              <node_state id='2' uname='n2' {n2}/><ownership>\
              <owner id='ip@2' resource='ip' node-id='2' node='n2' on-loss='stop' budget-ms='350' short-lease-ms='1100'/>\
              <owner id='fs@2' resource='fs' node-id='2' node='n2' on-loss='stop' budget-ms='60200'/>\
-             <owner id='vm@2' resource='vm' node-id='2' node='n2' on-loss='keep' budget-ms='200'/>\
+             <owner id='vm@2' resource='vm' node-id='2' node='n2' {vm} budget-ms='200'/>\
              </ownership></status></cib>"
         );
         Cib::new(parse(&text, &Limits::CIB).unwrap())
@@ -244,6 +266,11 @@ mod tests {
     }
 
     const ONLINE: &str = "in_ccm='true' crmd='online' join='member'";
+    const OFFLINE: &str = "in_ccm='false' crmd='offline' join='down'";
+
+    fn blocking_lines(cib: &Cib) -> Vec<String> {
+        describe_blocking_nodes(cib, &facts_of(cib))
+    }
 
     #[test]
     fn a_watchdog_shortens_only_long_budgets() {
@@ -262,10 +289,22 @@ mod tests {
 
     #[test]
     fn owners_on_an_offline_node_are_listed_with_remedy() {
-        assert_eq!(describe_blocking_nodes(&cib(ONLINE)), [""; 0]);
-        let lines = describe_blocking_nodes(&cib("in_ccm='false' crmd='offline' join='down'"));
+        assert_eq!(blocking_lines(&cib(ONLINE)), [""; 0]);
+        let lines = blocking_lines(&cib(OFFLINE));
         assert_eq!(lines.len(), 1);
         assert!(lines[0].contains("ip, fs, vm may still be active on n2"));
         assert!(lines[0].ends_with("crm node clearstate n2"));
+    }
+
+    #[test]
+    fn only_a_wait_that_ends_by_itself_has_a_duration() {
+        let line = |vm| blocking_lines(&cib_with_vm(OFFLINE, vm)).remove(0);
+        let end = format!("ends by itself about {} after", readable(65_500));
+        assert!(line("on-loss='stop'").contains(&end));
+        for vm in ["on-loss='keep'", "on-loss='stop' stop-failed='true'"] {
+            assert!(!line(vm).contains("by itself"), "{vm}");
+            let delays = delays_of(&cib_with_vm(OFFLINE, vm));
+            assert_eq!(delays[2], TakeoverDelay::Confirmation, "{vm}");
+        }
     }
 }

@@ -296,7 +296,7 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         || facts.options.no_quorum_policy != crate::policy::facts::QuorumPolicy::Ignore
     {
         lines.extend(
-            takeover::describe_blocking_nodes(cib)
+            takeover::describe_blocking_nodes(cib, facts)
                 .iter()
                 .map(|it| format!("  * {it}")),
         );
