@@ -63,7 +63,7 @@ const OWN_MACHINES: [(&str, fn()); 5] = [
 /// Tests that need a release build, because a debug build starts too slowly on an emulated machine.
 const NEED_RELEASE: [&str; 2] = [
     "package_removal_keeps_data_and_purge_deletes_it",
-    "the_package_replaces_a_manually_installed_first_release",
+    "the_package_replaces_a_manually_installed_release",
 ];
 const WITH_RELEASE: &str = "src/packages/build --only deb && SYSTOLE_PACKAGES=target/packages cargo test --test virtual_machines";
 
