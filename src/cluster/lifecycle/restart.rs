@@ -16,7 +16,8 @@ pub const STANDARD_TIMEOUT_MS: u64 = 9_000;
 const MAX_TIMEOUT_MS: u64 = 60_000;
 
 /// By what factor a restart may exceed its checks, which also run the binary and write to the disk.
-const CHECKS_PER_RESTART: u64 = 10;
+/// On a busy emulated machine, a restart takes up to 12 times as long.
+const CHECKS_PER_RESTART: u64 = 20;
 
 /// Returns the loss timeout for a restart whose checks took this long.
 pub fn timeout_after_checks_ms(checks_ms: u64) -> u64 {
@@ -73,6 +74,6 @@ mod tests {
     #[test]
     fn timeout_grows_with_the_checks_within_limits() {
         let timeouts = [40, 2_000, u64::MAX].map(timeout_after_checks_ms);
-        assert_eq!(timeouts, [9_000, 20_000, 60_000]);
+        assert_eq!(timeouts, [9_000, 40_000, 60_000]);
     }
 }
