@@ -82,7 +82,7 @@ impl Lab {
     /// Like `run`, with a custom time limit.
     pub(crate) fn run_within(&self, host: &str, line: &str, limit: Duration) -> String {
         let (fine, said) = self.tried_for(host, line, limit);
-        assert!(fine, "{host}: {line}\n{said}\n{}", self.console(host));
+        assert!(fine, "{host}: {line}\n{said}");
         said.trim().to_owned()
     }
 
@@ -108,8 +108,7 @@ impl Lab {
         });
         assert!(
             done.is_some(),
-            "{host}: {line}: not within {limit:?}\n{said}\n{}",
-            self.console(host)
+            "{host}: {line}: not within {limit:?}\n{said}"
         );
         said.trim().to_owned()
     }
@@ -153,23 +152,25 @@ impl Lab {
         Server(command.spawn().expect("vmlab starts"))
     }
 
-    /// Returns the console tail of `host` and then of the other machines, where the cause is often
-    /// logged.
-    fn console(&self, host: &str) -> String {
-        let others = HOSTS.into_iter().filter(|other| *other != host);
+    /// Returns the end of each machine's console.
+    fn consoles(&self) -> String {
         let last = |host: &str| {
             let said = text(&self.call(&["console", host]));
             let lines: Vec<&str> = said.lines().collect();
             lines[lines.len().saturating_sub(60)..].join("\n")
         };
-        let said = std::iter::once(host).chain(others);
-        said.map(|host| format!("--- {host}:\n{}\n", last(host)))
-            .collect()
+        HOSTS
+            .map(|host| format!("--- {host}:\n{}\n", last(host)))
+            .concat()
     }
 }
 
 impl Drop for Lab {
     fn drop(&mut self) {
+        // Stopping deletes the consoles.
+        if std::thread::panicking() {
+            println!("{}", self.consoles());
+        }
         self.call(&["stop"]);
     }
 }
