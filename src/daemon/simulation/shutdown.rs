@@ -125,7 +125,7 @@ impl World {
     fn reload(&mut self, n: usize) {
         self.nodes[n].daemon.shutdown = Shutdown::Exiting;
         // Some restarts need leases above the standard maximum.
-        let checks_ms = if self.one_in(3) { 1_500 } else { 0 };
+        let checks_ms = if self.one_in(3) { 750 } else { 0 };
         self.spawn(n, move |raft| async move {
             // No step is required for the restart.
             let announced = crate::reload::announce(&raft, checks_ms);
