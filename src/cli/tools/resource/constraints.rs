@@ -9,7 +9,7 @@ use crate::{
     policy::{
         ColIdx, RscIdx,
         causes::Cause,
-        constraints::{self, Colocation, Constraints},
+        constraints::{self, Colocation, Constraints, Location},
         facts::Facts,
     },
     show::{PageEntry, TextPage},
@@ -34,7 +34,6 @@ pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fai
     };
     let mut walk = ColocationWalk {
         constraints: constraints::read(&facts, cib.root()),
-        configured: cib.root().descend(&["configuration", "constraints"]),
         facts: &facts,
         recursive: options.recursive,
         visited: BTreeSet::new(),
@@ -58,8 +57,6 @@ pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fai
 struct ColocationWalk<'a> {
     facts: &'a Facts,
     constraints: Constraints,
-    /// The constraints as configured.
-    configured: Option<&'a Element>,
     recursive: bool,
     /// Resources that have been visited.
     visited: BTreeSet<RscIdx>,
@@ -83,7 +80,7 @@ impl ColocationWalk<'_> {
             }
             for (node, score) in location.nodes.iter().rev() {
                 let node = self.facts.nodes[*node].name.as_str();
-                let (id, score) = (shown_id(self.configured, &location.id), score.to_string());
+                let (id, score) = (shown_id(location), score.to_string());
                 entries.push(PageEntry::Item(format!(
                     "Node {node} (score={score}, id={id}, rsc={name})"
                 )));
@@ -176,10 +173,13 @@ impl ColocationWalk<'_> {
 }
 
 /// Returns the displayed id; a rule-based location is listed under its rule's id.
-fn shown_id<'a>(configured: Option<&'a Element>, id: &'a str) -> &'a str {
-    let constraint = configured.and_then(|configured| configured.child_by_id("rsc_location", id));
-    let rule = constraint.and_then(|constraint| constraint.child("rule"));
-    rule.and_then(Element::id).unwrap_or(id)
+fn shown_id(location: &Location) -> &str {
+    match &location.cause {
+        Cause::Location {
+            rule: Some(rule), ..
+        } => rule,
+        _ => &location.id,
+    }
 }
 
 fn notes(colocation: &Colocation, upward: bool) -> String {

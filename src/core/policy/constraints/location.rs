@@ -158,6 +158,40 @@ fn add_location(
     overrides: &LocationOverrides<'_>,
 ) {
     let facts = reader.facts;
+    let role = overrides.role.or_else(|| element.get("role"));
+    let score = overrides.score.or_else(|| element.get("score"));
+    if let (Some(node), Some(score)) = (element.get("node"), score) {
+        // An unknown node is not an error: it may be added later.
+        if let Some(node) = facts.node_by_name(node) {
+            let nodes = vec![(node, facts.score(score).unwrap_or(Score::ZERO))];
+            push_location(reader, element, rsc, role, None, nodes);
+        }
+        return;
+    }
+    let rules = element.children_named("rule");
+    let rules = Vec::from_iter(rules.filter_map(|rule| facts.context.document.resolve(rule)));
+    if rules.is_empty() {
+        let id = element.get("id").unwrap_or_default();
+        reader.warn(format!(
+            "location `{id}` has neither a node with a score nor a rule"
+        ));
+    }
+    for rule in rules {
+        let nodes = rule_node_scores(facts, rsc, rule, overrides.submatches);
+        let (role, id) = (rule.get("role").or(role), rule.get("id"));
+        push_location(reader, element, rsc, role, id, nodes);
+    }
+}
+
+/// Adds the scores of a constraint, or of its rule with this id.
+fn push_location(
+    reader: &mut ConstraintReader<'_>,
+    element: &Element,
+    rsc: RscIdx,
+    role: Option<&str>,
+    rule: Option<&str>,
+    nodes: Vec<(NodeIdx, Score)>,
+) {
     let id: Str = element.get("id").unwrap_or_default().into();
     let discovery = match element
         .get("resource-discovery")
@@ -167,40 +201,6 @@ fn add_location(
         Some("never") => Discovery::Never,
         Some("exclusive") => Discovery::Exclusive,
         _ => Discovery::Always,
-    };
-    let score = overrides.score.or_else(|| element.get("score"));
-    let (role, nodes, rule) = match (element.get("node"), score) {
-        (Some(node), Some(score)) => {
-            // An unknown node is not an error: it may be added later.
-            let Some(node) = facts.node_by_name(node) else {
-                return;
-            };
-            let role = overrides.role.or_else(|| element.get("role"));
-            (
-                role,
-                vec![(node, facts.score(score).unwrap_or(Score::ZERO))],
-                None,
-            )
-        }
-        _ => {
-            let configured = element.children_named("rule").next();
-            let Some(rule) = configured.and_then(|rule| facts.context.document.resolve(rule))
-            else {
-                reader.warn(format!(
-                    "location `{id}` has neither a node with a score nor a rule"
-                ));
-                return;
-            };
-            let role = rule
-                .get("role")
-                .or(overrides.role)
-                .or_else(|| element.get("role"));
-            (
-                role,
-                rule_node_scores(facts, rsc, rule, overrides.submatches),
-                rule.get("id").map(Str::from),
-            )
-        }
     };
     let role = match role.map(Role::parse) {
         None | Some(Some(Role::Started | Role::Unpromoted)) => None,
@@ -213,7 +213,7 @@ fn add_location(
     };
     let cause = Cause::Location {
         constraint: Str::clone(&id),
-        rule,
+        rule: rule.map(Str::from),
     };
     reader.out.locations.push(Location {
         id,
