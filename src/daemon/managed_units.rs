@@ -81,7 +81,8 @@ fn units_of(cib: &Cib, node: &str) -> Units {
     let mut units = Units::default();
     for (at, rsc) in facts.rscs.enumerate() {
         let agent = crate::terms::AgentName::new(&rsc.agent.class, None, &rsc.agent.kind);
-        if !rsc.is_primitive() || !systemd::is_unit(&agent) {
+        if !rsc.is_primitive() || !systemd::is_unit(&agent) || !systemd::is_valid_name(&agent.kind)
+        {
             continue;
         }
         units.kinds.insert(rsc.agent.kind.to_string());
@@ -177,13 +178,14 @@ mod tests {
         let unmanaged = "<meta_attributes id='m'><nvpair id='p' name='is-managed' value='false'/>\
                          </meta_attributes>";
         let text = format!(
-            "<cib><configuration><resources><group id='g'>{}</group><clone id='c'>{}</clone>{}{}\
+            "<cib><configuration><resources><group id='g'>{}</group><clone id='c'>{}</clone>{}{}{}\
              </resources><constraints><rsc_location id='l' rsc='own' node='n1' score='-INFINITY' \
              resource-discovery='never'/></constraints></configuration></cib>",
             unit("db", ""),
             unit("vpn", ""),
             unit("old", unmanaged),
             unit("own", ""),
+            unit("../elsewhere", ""),
         );
         let units = units_of(&Cib::parse(text, &Limits::CIB).unwrap(), "n1");
         assert_eq!(Vec::from_iter(units.exclusive.managed), ["db.service"]);

@@ -143,3 +143,58 @@ fn a_write_whose_result_cannot_be_read_back_is_rejected() {
     node.run(&["cibadmin", "--patch", "-X", misnamed]);
     assert!(!node.ok("cibadmin -Q").contains("a b="));
 }
+
+#[test]
+fn an_element_that_cannot_work_is_rejected() {
+    let node = crate::loopback::Node::start();
+    node.ok("crm -F configure primitive app ocf:systole:Dummy");
+    let before = node.ok("crm configure show");
+    let rule = |id: &str| {
+        format!(
+            r#"<rule id="{id}" score="1"><expression id="{id}-e" attribute="a" operation="defined"/></rule>"#
+        )
+    };
+    let location = format!(
+        r#"<rsc_location id="l" rsc="app" node="n1" score="1">{}</rsc_location>"#,
+        rule("r")
+    );
+    let unit = r#"<primitive id="db" class="systemd" type="../db"/>"#;
+    let crm = |line: &'static str| {
+        Vec::from_iter(
+            ["crm", "-F", "configure"]
+                .into_iter()
+                .chain(line.split(' ')),
+        )
+    };
+    for (words, cause) in [
+        (
+            crm("primitive db systemd:/etc/systemd/system/db.service"),
+            "not the name of a unit",
+        ),
+        (
+            crm("primitive db systemd:postgresql@"),
+            "not the name of a unit",
+        ),
+        (
+            vec!["cibadmin", "-C", "--scope=resources", "-X", unit],
+            "not the name of a unit",
+        ),
+        (
+            vec!["cibadmin", "-C", "--scope=constraints", "-X", &location],
+            "both a node and a rule",
+        ),
+        (
+            crm("primitive b ocf:systole:Dummy params rule defined a rule defined b fake=1"),
+            "has 2 rules",
+        ),
+    ] {
+        let output = node.run(&words);
+        let text = String::from_utf8_lossy(&output.stderr).replace(['│', '|'], " ");
+        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        assert!(
+            !output.status.success() && text.contains(cause),
+            "{words:?}: {text}"
+        );
+    }
+    assert_eq!(node.ok("crm configure show"), before);
+}

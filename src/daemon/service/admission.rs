@@ -6,10 +6,11 @@
 //! the newest one, and rejected if invalid. If a whole configuration lists different nodes, its
 //! node list is replaced with this cluster's. Any other write that would exclude a member is
 //! rejected. So is a write that breaks the rules of pair mode, gives a setting an invalid value,
-//! or has a result that the parser would not read back.
+//! adds an element that cannot work, or has a result that the parser would not read back.
 
 mod node_addresses;
 mod settings;
+mod unusable;
 
 use std::collections::BTreeMap;
 
@@ -65,6 +66,7 @@ impl Service {
         check_pair_mode(&state, command, needs_confirmation)?;
         node_addresses::check(&state, command)?;
         settings::check(&state, command)?;
+        unusable::check(&state.cib, command)?;
         Ok(request)
     }
 }

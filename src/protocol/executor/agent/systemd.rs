@@ -85,6 +85,9 @@ pub async fn run(
         ms => Duration::from_millis(ms),
     };
     let unit = unit_name(&call.agent.kind);
+    if !is_valid_name(&call.agent.kind) {
+        return invalid_name_outcome(call.task.as_str(), &unit);
+    }
     let mut action = UnitAction {
         agent_env,
         call,
@@ -186,7 +189,13 @@ impl UnitAction<'_> {
                     return Ok(Outcome::done(0));
                 }
                 let parts = unit.parts().await;
-                let outcome = self.run_job(&manager, &unit, "stop").await?;
+                let outcome = match self.run_job(&manager, &unit, "stop").await {
+                    // systemd refuses some stops, such as with `RefuseManualStop`, in any state.
+                    Err(error) if !bus::is_transient(&error) && is_inactive(&unit).await? => {
+                        Outcome::done(0)
+                    }
+                    result => result?,
+                };
                 await_parts(&manager, parts).await?;
                 Ok(outcome)
             }
@@ -384,7 +393,7 @@ async fn await_parts(manager: &ManagerProxy<'static>, mut parts: Vec<String>) ->
 
 /// Returns the full unit name. The default suffix is `.service`.
 pub fn unit_name(kind: &str) -> String {
-    const SUFFIXES: [&str; 11] = [
+    const SUFFIXES: [&str; 10] = [
         ".service",
         ".socket",
         ".device",
@@ -394,13 +403,36 @@ pub fn unit_name(kind: &str) -> String {
         ".target",
         ".path",
         ".timer",
-        ".snapshot",
         ".scope",
     ];
     if SUFFIXES.iter().any(|suffix| kind.ends_with(suffix)) {
         kind.to_owned()
     } else {
         format!("{kind}.service")
+    }
+}
+
+/// Whether systemd could run a unit of this agent type, by the syntax in systemd.unit(5). A template
+/// without an instance cannot run.
+pub fn is_valid_name(kind: &str) -> bool {
+    const MAX_BYTES: usize = 255;
+    let name = unit_name(kind);
+    let prefix = name.rsplit_once('.').map_or("", |it| it.0);
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || ":-_.\\@".contains(c);
+    let has_parts = match prefix.split_once('@') {
+        Some((template, instance)) => !template.is_empty() && !instance.is_empty(),
+        None => !prefix.is_empty(),
+    };
+    has_parts && prefix.chars().all(is_allowed) && name.len() <= MAX_BYTES
+}
+
+/// Returns the result of an action on a unit that cannot exist. Nothing of it can be running, so its
+/// stop succeeds.
+fn invalid_name_outcome(task: &str, unit: &str) -> Outcome {
+    let reason = format!("{unit:?} is not the name of a unit: correct the resource's agent");
+    match task {
+        "stop" | KILL => Outcome::done(0),
+        _ => Outcome::failed(ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED, reason),
     }
 }
 

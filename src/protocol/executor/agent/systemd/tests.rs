@@ -633,3 +633,36 @@ async fn end_of_a_unit_is_signalled_but_not_a_requested_stop() {
     change_to("failed").await;
     tokio::time::timeout(wait(60), ended).await.unwrap();
 }
+
+#[test]
+fn only_names_that_systemd_can_run_are_valid() {
+    for name in [
+        "db",
+        "db.socket",
+        "pg@15-main",
+        r"dev-a\x2db.mount",
+        "a:b_c.d",
+    ] {
+        assert!(is_valid_name(name), "{name}");
+    }
+    let long = "a".repeat(248);
+    for name in [
+        "",
+        ".service",
+        "/etc/db.service",
+        "../db",
+        "a b",
+        "dö",
+        "pg@",
+        "pg@.service",
+        "@a",
+        &long,
+    ] {
+        assert!(!is_valid_name(name), "{name}");
+    }
+    assert_eq!(invalid_name_outcome("stop", "a b").rc, OcfExit::OK);
+    assert_eq!(
+        invalid_name_outcome("monitor", "a b").status,
+        ExecStatus::NotInstalled
+    );
+}
