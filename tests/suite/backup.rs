@@ -236,6 +236,34 @@ fn failed_unmanaged_resource_does_not_prevent_a_full_shutdown() {
 }
 
 #[test]
+fn daemons_wait_for_each_other_after_a_full_shutdown() {
+    let mut cluster = Cluster::start();
+    cluster.say(1, "crm configure property stonith-enabled=false");
+    cluster.say(1, "crm -w configure primitive app ocf:systole:Dummy");
+    cluster.say(1, "crm cluster stop --all");
+    for daemon in &mut cluster.daemons {
+        crate::wait::until("the exit", || daemon.try_wait().expect("a child"));
+    }
+    cluster.daemon(2);
+    cluster.eventually("n2 acts without quorum", |it| {
+        let status = it.run(2, &["cibadmin", "--query", "--local"]).1;
+        status.contains("have-quorum=\"0\"") && status.contains("dc-uuid=\"2\"")
+    });
+    let exit = crate::wait::within(std::time::Duration::from_secs(5), || {
+        cluster.daemons[1].try_wait().expect("a child")
+    });
+    assert_eq!(exit, None, "{}", cluster.logs());
+    cluster.daemon(1);
+    cluster.daemon(3);
+    cluster.say(2, "crm -w cluster start --all");
+    assert!(
+        cluster
+            .say(2, "crm_resource -W -r app")
+            .contains("running on")
+    );
+}
+
+#[test]
 fn encrypted_backup_shows_no_secret_and_needs_its_passphrase() {
     let node = Node::start();
     node.ok("crm -F configure primitive db ocf:systole:Dummy");

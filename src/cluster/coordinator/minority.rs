@@ -37,6 +37,21 @@ pub fn cold_start_cib(cib: &Cib, me: NodeId) -> Cib {
     Cib::new(root)
 }
 
+/// Returns the CIB without this node's shutdown request.
+pub fn without_shutdown_request(cib: &Cib, me: NodeId) -> Cib {
+    let (mut root, me) = (cib.root().clone(), me.to_string());
+    let states = root.child_or_new("status").children_mut();
+    for state in states.filter(|it| it.is("node_state") && it.id() == Some(&me)) {
+        let attributes = state
+            .children_mut()
+            .filter(|it| it.is("transient_attributes"));
+        for set in attributes.flat_map(Element::children_mut) {
+            set.retain_children(|pair| pair.get("name") != Some("shutdown"));
+        }
+    }
+    Cib::new(root)
+}
+
 /// Returns the policy engine's input on an isolated node. If the node must stop its resources, all
 /// other nodes appear as cleanly shut down. Otherwise a local stop could be ordered after a stop on
 /// an unreachable node, and would never run.

@@ -29,7 +29,10 @@ pub use abort::{Abort, Completion};
 pub use driver::{Handle, Planner, spawn};
 pub use join::{state_of, watched_sbd_disks};
 pub use machine::{CoordinatorMachine, Settings};
-pub use minority::{cold_start_cib, isolated_cib, with_all_resources_stopped, with_node_lost};
+pub use minority::{
+    cold_start_cib, isolated_cib, with_all_resources_stopped, with_node_lost,
+    without_shutdown_request,
+};
 pub(crate) use remote::remote_node_names;
 pub use types::{
     ActionCommand, CommandAuthority, CoordinatorStatus, Effect, Event, FencingFailureReason,

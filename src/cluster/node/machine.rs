@@ -421,6 +421,10 @@ impl Machine {
                 true => coordinator::cold_start_cib(&now.cib, me),
                 false => convert::no_quorum_overlay(&now.cib, &self.options, me, may_keep),
             };
+            // A join would have deleted the request of an earlier incarnation.
+            if !has_joined {
+                self.cib = coordinator::without_shutdown_request(&self.cib, me);
+            }
             self.cib = self.with_isolated_writes();
             if self.authority_inputs.leaving_without_cluster {
                 self.cib = coordinator::with_all_resources_stopped(&self.cib);

@@ -280,6 +280,25 @@ fn shutdown_without_cluster_stops_resources_first() {
     );
 }
 
+#[test]
+fn isolated_node_obeys_only_its_own_shutdown_request() {
+    for (requester, is_obeyed) in [("7", true), ("6", false)] {
+        let mut node = Node::new().with_lease();
+        let identity = cib::status::node_state::NodeIdentity::new("1", "h1".into());
+        let state = crate::xml::Element::new("node_state").with("id", "1");
+        for command in [
+            cib::Command::modify("status", state.with("incarnation", requester)),
+            cib::status::attribute::set(&identity, None, "shutdown", Some("1")),
+        ] {
+            node.now.cib = cib::apply(&node.now.cib, &command).cib;
+        }
+        node.expire_lease();
+        let state = coordinator::state_of(node.machine.cib(), NodeId(1));
+        let is_requested = state.is_some_and(crate::lifecycle::has_requested_shutdown);
+        assert_eq!(is_requested, is_obeyed);
+    }
+}
+
 /// With `freeze`, the resources would run forever and block the daemon's shutdown.
 #[test]
 fn shutdown_after_quorum_loss_also_stops_resources() {
