@@ -175,6 +175,8 @@ pub enum Bug {
     DemotedVoterRefuses,
     /// Membership: a node can be removed while resources may be active on it.
     OwnerRemoved,
+    /// Two-node mode: a node keeps Raft paused although its peer responds without the latest voters.
+    TwoNodeWaitsForever,
 }
 
 impl Bug {
@@ -240,7 +242,8 @@ impl Bug {
     ];
 
     /// The bugs in replication and membership changes that only the production Raft code can have.
-    pub const MEMBERSHIP: [Self; 4] = [
+    pub const MEMBERSHIP: [Self; 5] = [
+        Self::TwoNodeWaitsForever,
         Self::LeaderDiskIgnored,
         Self::DemotedLeaderStays,
         Self::DemotedVoterRefuses,

@@ -124,6 +124,18 @@ fn cluster_chooses_five_running_voters_under_faults() {
 }
 
 #[test]
+fn two_nodes_keep_a_leader_after_the_third_is_removed() {
+    let found = find_detecting_seed(Bug::TwoNodeWaitsForever, 1..=64, 0);
+    let report = found.expect("a seed fails with the bug, and passes without it");
+    assert!(report.wrong.is_some_and(|it| it.contains("0 coordinators")));
+    let from = number("SYSTOLE_SIM_FROM", 1);
+    for seed in from..from + number("SYSTOLE_SIM_SEEDS", 4) {
+        let report = run(seed, Scenario::named("removal"), 0, false);
+        assert_eq!(report.wrong, None, "{}", report.command_line());
+    }
+}
+
+#[test]
 #[ignore = "takes minutes: .ci/explore"]
 fn common_takeover_bugs_are_found() {
     for bug in [

@@ -1,5 +1,6 @@
 //! The settings that the leader makes unasked: a new cluster's resource defaults, and two-node mode.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,6 +63,10 @@ impl Service {
             .as_ref()
             .is_some_and(|it| it.configuration() == state.cib.configuration());
         if state.two_node || state.trial.is_some() || voters.len() != 2 || is_known {
+            return false;
+        }
+        // If a node were lost before both have the same voters, the other could not fence it.
+        if self.raft.voters() != [voters.iter().map(|it| it.id).collect::<BTreeSet<_>>()] {
             return false;
         }
         // Both nodes pause until they have contacted each other.

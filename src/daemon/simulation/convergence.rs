@@ -45,8 +45,8 @@ impl World {
             }
             let phase = node.view.two_node;
             let expected = match self.lost_node {
-                Some(_) => Phase::Alone,
-                None => Phase::Together,
+                Some(_) if self.scenario.two_node => Phase::Alone,
+                _ => Phase::Together,
             };
             if phase.is_some_and(|phase| phase != expected) {
                 return Some(format!("L1: {} is {phase:?}, not {expected:?}", node.name));

@@ -31,7 +31,10 @@ impl World {
     pub(super) fn schedule_early_burst(&mut self) {
         let is_early = match self.scenario.profile {
             Profile::QuickStops | Profile::SlowStops | Profile::Mixed => self.scenario.more == 0,
-            Profile::Interruptions | Profile::Neighbours | Profile::Generated => false,
+            Profile::Interruptions
+            | Profile::Neighbours
+            | Profile::Removal
+            | Profile::Generated => false,
         };
         if is_early && let Some(burst) = self.next_burst(true) {
             self.schedule_burst(burst);
@@ -305,6 +308,16 @@ impl World {
         }
     }
 
+    /// Loses and delays messages for a few seconds, as if the nodes were busy.
+    pub(super) fn impair_network(&mut self) {
+        const DURATION_MS: u64 = 2_000;
+        (self.faults.from, self.faults.to) = (self.now, self.now + DURATION_MS);
+        for fault in [Fault::Loss, Fault::Delay] {
+            let class = self.inject_fault(fault, 0, DURATION_MS);
+            self.count_fault(class, 0);
+        }
+    }
+
     /// Whether the cluster keeps its quorum when any one member is lost.
     pub(super) fn survives_a_loss(&self) -> bool {
         let members = self.checks.log.newest.members.values();
@@ -322,7 +335,7 @@ impl World {
         self.lost_node = Some((n, self.now + limit_ms));
         self.begin_settled_burst();
         let mut within_ms = 300;
-        if self.scenario.more == 0 && self.runs_resources(n) && self.one_in(2) {
+        if !self.scenario.only_loses_a_node() && self.runs_resources(n) && self.one_in(2) {
             let by = self.random.pick(&members);
             self.checks.burst.has_moved_services = true;
             let mut request = requests::set_permanent_standby(n);

@@ -7,6 +7,7 @@ pub(super) use self::state::{Operator, OperatorCommand, OperatorTask};
 use super::network::NetMessage;
 use super::node::{Standing, node_index};
 use super::requests;
+use super::scenario::Profile;
 use super::workload::GROUP;
 use super::world::{DaemonEvent, World};
 use super::writes::Waiter;
@@ -80,6 +81,10 @@ impl World {
         if let Some(task) = self.unfinished_assignment(state) {
             return Some(task);
         }
+        let is_shrinking = self.scenario.profile == Profile::Removal && !state.two_node;
+        if let Some((m, _)) = self.lost_node.filter(|_| is_shrinking) {
+            return Some(OperatorTask::Shrink(m));
+        }
         self.nodes.iter().enumerate().find_map(|(m, node)| {
             if node.standing == Standing::Removed && node.powered {
                 return Some(OperatorTask::PowerOffRemovedNode(m));
@@ -122,6 +127,7 @@ impl World {
                 self.confirm_loss(n, m);
             }
             OperatorTask::SetAttribute(m) => self.set_marker(m),
+            OperatorTask::Shrink(m) => self.shrink(n, m),
         }
     }
 
@@ -283,12 +289,27 @@ impl World {
         let id = self.nodes[target].id;
         self.operator.has_changed_voters = true;
         self.spawn(n, |raft| async move {
-            raft.barrier().await.ok()?;
-            removal::check_stopped(&raft, id, "").await.ok()?;
-            let state = raft.barrier().await.ok()?;
-            raft.check_majority_without(&state, id).await.ok()?;
-            let removal = raft::remove_vote(&raft, &state, id, VoteRemoval::Remove);
-            removal.await.ok()?;
+            remove_member(&raft, id).await?;
+            None
+        });
+    }
+
+    /// Two-node mode may then begin while Raft is still changing its voters.
+    fn shrink(&mut self, n: usize, lost: usize) {
+        let (id, state) = (self.nodes[lost].id, &self.nodes[n].view.state);
+        let entry = coordinator::state_of(&state.cib, id);
+        if entry.is_some_and(|it| it.get("expected") != Some("down") && !it.has("proof")) {
+            return;
+        }
+        self.operator.has_changed_voters = true;
+        self.impair_network();
+        self.spawn(n, |raft| async move {
+            if raft.local().members.contains_key(&id) {
+                remove_member(&raft, id).await?;
+            }
+            raft.change(ClusterChange::TwoNode { on: true })
+                .await
+                .ok()?;
             None
         });
     }
@@ -330,4 +351,13 @@ impl World {
         let mut open = up.flat_map(|node| node.daemon.open.values());
         open.any(|open| matches!(open.waiter, Waiter::Client))
     }
+}
+
+async fn remove_member(raft: &raft::Raft, id: NodeId) -> Option<()> {
+    raft.barrier().await.ok()?;
+    removal::check_stopped(raft, id, "").await.ok()?;
+    let state = raft.barrier().await.ok()?;
+    raft.check_majority_without(&state, id).await.ok()?;
+    let removal = raft::remove_vote(raft, &state, id, VoteRemoval::Remove);
+    removal.await.ok().map(drop)
 }

@@ -142,7 +142,7 @@ impl Planner {
 
     /// Returns the seed of the permanent loss that ends half of the runs.
     pub(super) fn loss(&mut self) -> Option<u64> {
-        (self.scenario.more > 0 || self.random.one_in(2)).then(|| self.seed())
+        (self.scenario.only_loses_a_node() || self.random.one_in(2)).then(|| self.seed())
     }
 
     fn seed(&mut self) -> u64 {
@@ -250,7 +250,7 @@ impl Planner {
     fn add_commands(&mut self, mix: FaultMix, duration_ms: u64, steps: &mut Vec<Step>) {
         use OperatorCommand::*;
         let mut commands = match self.scenario.profile {
-            Profile::Interruptions | Profile::Neighbours => Vec::new(),
+            Profile::Interruptions | Profile::Neighbours | Profile::Removal => Vec::new(),
             Profile::QuickStops | Profile::SlowStops => vec![Standby, Move],
             Profile::Mixed => vec![Standby, Move, SetAttribute, DeleteHistory],
             Profile::Generated => {

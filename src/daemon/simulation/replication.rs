@@ -206,7 +206,7 @@ impl World {
     }
 
     fn update_two_node_view(&mut self, n: usize) {
-        if !self.scenario.two_node {
+        if !self.scenario.two_node && self.scenario.profile != super::Profile::Removal {
             return;
         }
         let read = |raft: &Raft| (raft.two_node().map(|it| it.phase), raft.lost_peer());

@@ -46,6 +46,8 @@ pub enum Profile {
     /// Like `QuickStops`, beside resources that crash in a loop, hang in monitors and change
     /// attributes. Failures do not expire, so they can exclude every node.
     Neighbours,
+    /// No bursts. One of three nodes is lost and removed, and the others enter two-node mode.
+    Removal,
     /// The seed selects the nodes, the fencing and the configuration, whatever the scenario's other
     /// fields say. All faults occur, and the operator uses every command.
     Generated,
@@ -203,6 +205,14 @@ const NEIGHBOURS: Scenario = Scenario {
     ..THREE_VOTERS
 };
 
+/// A cluster that shrinks to two nodes. It runs only when selected by name.
+const REMOVAL: Scenario = Scenario {
+    name: "removal",
+    profile: Profile::Removal,
+    fencing: true,
+    ..THREE_VOTERS
+};
+
 /// Clusters that choose their voters. They run only when selected by name.
 const AUTOMATIC: [Scenario; 2] = {
     let base = Scenario {
@@ -226,9 +236,14 @@ impl Scenario {
     pub fn named(name: &str) -> Option<Self> {
         let mut all = SCENARIOS
             .into_iter()
-            .chain([GENERATED, LARGE_CLUSTER, NEIGHBOURS])
+            .chain([GENERATED, LARGE_CLUSTER, NEIGHBOURS, REMOVAL])
             .chain(AUTOMATIC);
         all.find(|s| s.name == name)
+    }
+
+    /// Whether the only fault is the permanent loss of a node.
+    pub(super) fn only_loses_a_node(&self) -> bool {
+        self.more > 0 || self.profile == Profile::Removal
     }
 
     /// Returns the scenario of a seed: a generated one for two seeds in three, and each of the fixed
@@ -240,11 +255,12 @@ impl Scenario {
         }
     }
 
-    /// Returns the fixed scenario that exposes a seeded bug quickly, if the bug affects takeover.
+    /// Returns the fixed scenario that exposes a seeded bug quickly, if there is one.
     pub(super) fn for_bug(bug: Bug) -> Option<Self> {
         Self::named(match bug {
             Bug::SuspectIsLost => "interruptions-fencing",
             Bug::ShortRunLease => "interruptions",
+            Bug::TwoNodeWaitsForever => "removal",
             Bug::AllContained
             | Bug::UnmanagedStopped
             | Bug::AttributesDropped

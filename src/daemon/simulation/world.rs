@@ -249,7 +249,7 @@ impl World {
     pub(super) fn next_burst(&mut self, is_early: bool) -> Option<BurstScript> {
         let is_first = self.bursts == 0;
         if let Some(planner) = &mut self.planner
-            && (is_first && self.scenario.more == 0 || self.now < planner.until)
+            && (is_first && !self.scenario.only_loses_a_node() || self.now < planner.until)
         {
             self.script.bursts.push(planner.burst(is_early, is_first));
         }

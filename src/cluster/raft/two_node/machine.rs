@@ -12,7 +12,7 @@
 //!    |             ^             | failed       ^ dead    | the peer returns, catches up
 //!    v             '-------------'                        v and votes again
 //! Following                                            Together
-//! (the peer's log is newer, or it continues alone)
+//! (the peer's log is newer or has other voters, or it continues alone)
 //! ```
 //!
 //! - *Fencing applies to one incarnation of the peer.* Once a message from another incarnation
@@ -283,6 +283,12 @@ impl Machine {
             {
                 Phase::Following
             }
+            // One of the two lacks a change of the voters, which only Raft can deliver.
+            (VotingStatus::Both, ReportedState::Other)
+                if self.phase == Phase::Waiting && !seeded(Bug::TwoNodeWaitsForever) =>
+            {
+                Phase::Following
+            }
             (VotingStatus::Both, ReportedState::Both | ReportedState::Outside) => Phase::Together,
             // The peer is about to continue alone: wait for the outcome, and do not fence.
             (VotingStatus::Both, ReportedState::Deciding) if self.phase == Phase::Waiting => {
@@ -300,7 +306,7 @@ impl Machine {
         if next != self.phase {
             effects.push(Effect::Log(match next {
                 Phase::Together => "contact with the peer established".into(),
-                _ => "following the peer, which has the newer log".to_owned(),
+                _ => "following the peer until both have the same voters".to_owned(),
             }));
         }
         self.phase = next;
@@ -462,6 +468,26 @@ mod tests {
         assert_eq!(phase(1, None), Phase::Waiting);
         assert_eq!(phase(0, Some(ReportedState::Sole)), Phase::Waiting);
         assert_eq!(phase(0, Some(ReportedState::Deciding)), Phase::Waiting);
+    }
+
+    #[test]
+    fn raft_resumes_if_the_peer_responds_with_other_voters() {
+        let position = |index| LogPosition { term: 1, index };
+        for peers_index in [4, 5, 6] {
+            let mut machine = Machine::new(9);
+            let response = Hello {
+                membership_position: position(peers_index),
+                ..hello(1, ReportedState::Other)
+            };
+            for event in [
+                Event::VotersChanged(VotingStatus::Both, position(5)),
+                Event::PeerResponse(response),
+                Event::PeerUnresponsive,
+            ] {
+                machine.step(event, &mut Vec::new()).unwrap();
+            }
+            assert!(machine.is_raft_enabled() && machine.fencing_right().is_none());
+        }
     }
 
     #[test]

@@ -49,4 +49,6 @@ pub(in crate::simulation) enum OperatorTask {
     /// The end of a lease does not release a resource whose stop has failed.
     ConfirmLoss(usize),
     SetAttribute(usize),
+    /// Removes the lost node, and at once turns two-node mode on.
+    Shrink(usize),
 }
