@@ -148,7 +148,7 @@ fn promote(id: &str, params: Params, limit: Duration) -> Result<()> {
     instance.cluster.publish(report)
 }
 
-/// Stops the server. If the instance is not stopped next, a notification or the monitor starts it as a standby.
+/// Stops the server. It starts again as a standby when another node is to be promoted.
 fn demote(id: &str, (paths, params): (&Paths, Option<Params>), limit: Duration) -> Result<()> {
     let announce = || {
         let mut instance = Instance::open(id, params?).ok()?;
@@ -190,9 +190,10 @@ fn notify(env: &Env, params: Params) -> Result<()> {
         meta("CRM_meta_notify_type"),
         meta("CRM_meta_notify_operation"),
     ) {
-        ("pre", "promote") if !runtime.is_promoted => {
-            prepare_for_election(Instance::open(id, params)?)
-        }
+        ("pre", "promote") if !runtime.is_promoted => prepare_for_election(
+            Instance::open(id, params)?,
+            meta("CRM_meta_notify_promote_uname"),
+        ),
         ("post", "promote") if runtime.is_promoted => {
             primary::await_standby(&Instance::open(id, params.clone())?)?;
             reconcile(id, params)
@@ -203,7 +204,7 @@ fn notify(env: &Env, params: Params) -> Result<()> {
     }
 }
 
-fn prepare_for_election(mut instance: Instance) -> Result<()> {
+fn prepare_for_election(mut instance: Instance, candidate: &str) -> Result<()> {
     // If the same node is promoted again, its new timeline must not be followed before it is recorded.
     instance.follow(Upstream::None)?;
     // The election may need the answer of an instance that has just been demoted.
@@ -211,7 +212,8 @@ fn prepare_for_election(mut instance: Instance) -> Result<()> {
         .marker
         .as_ref()
         .is_some_and(|it| it.phase == Phase::Primary);
-    match was_primary && !rebuild::is_running(instance.paths())? {
+    let is_asked = was_primary && candidate.trim() != instance.cluster.me.name;
+    match is_asked && !rebuild::is_running(instance.paths())? {
         true => instance.launch_standby(),
         false => Ok(()),
     }

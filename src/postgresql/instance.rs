@@ -140,6 +140,13 @@ impl Instance {
         self.save()
     }
 
+    /// Starts the server without a recovery.
+    pub(crate) fn launch_primary(&mut self, limit: Duration) -> Result<Status> {
+        self.runtime.launch = Some(self.server.launch()?);
+        self.save()?;
+        self.await_status(limit, |_| true)
+    }
+
     /// Returns the end of what the server has logged since its launch.
     pub(crate) fn log(&self) -> String {
         let launch = self.runtime.launch.as_ref();
@@ -197,6 +204,7 @@ impl Instance {
             },
             term: self.marker.as_ref().map_or(0, |it| it.term),
             holding,
+            is_stopped_primary: false,
         }
     }
 

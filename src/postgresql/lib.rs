@@ -21,6 +21,7 @@ mod space;
 mod state;
 
 mod actions;
+mod clean_stop;
 mod creation;
 mod primary;
 mod promotion;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::clean_stop::CleanStop;
 use crate::config::{Node, Synchrony, Upstream};
 use crate::instance::Instance;
 use crate::record::{Lsn, Rank, Record, check_rank};
@@ -13,12 +14,12 @@ use crate::{Result, creation, primary, rebuild};
 /// How long the other servers may take to answer, and to send more of the log.
 const PEER_PATIENCE: Duration = Duration::from_secs(5);
 
-pub(crate) fn rank(instance: &Instance, status: &Status) -> Option<Rank> {
+pub(crate) fn rank(instance: &Instance, position: Lsn) -> Option<Rank> {
     let marker = instance.marker.as_ref()?;
     Some(Rank {
         term: marker.term,
         was_primary: marker.phase != Phase::Standby,
-        position: status.position,
+        position,
     })
 }
 
@@ -53,20 +54,36 @@ fn has_recorded_log(status: &Status, record: &Record) -> bool {
         && status.system_id == record.system_id
 }
 
+fn elect_by_rank(instance: &Instance, position: Lsn) -> Result<()> {
+    let (cluster, rank) = (&instance.cluster, rank(instance, position));
+    let rank = rank.ok_or("has no copy")?;
+    // Nothing can be more recent than what has just been created.
+    let others = cluster
+        .others()
+        .filter(|it| rank.term > 0 || cluster.reports.contains_key(&it.name));
+    check_rank(rank, others.map(|it| it.name.as_str()), &cluster.reports)
+}
+
+/// Decides whether a cleanly stopped primary may be promoted. A recorded one has every commit.
+pub(crate) fn elect_stopped(instance: &Instance, stop: &CleanStop) -> Result<()> {
+    match &instance.cluster.record {
+        Some(record) => ask_peers(instance, record).map(drop),
+        None => elect_by_rank(instance, stop.checkpoint),
+    }
+}
+
+/// Repeats an election, because the other servers may still be starting.
+fn await_election<T>(mut elect: impl FnMut() -> Result<T>) -> Result<T> {
+    poll(PEER_PATIENCE, || elect().ok()).map_or_else(elect, Ok)
+}
+
 /// Decides whether this instance may be promoted. Returns the node that it must first catch up with, if any.
 pub(crate) fn elect(instance: &Instance, own: &Status) -> Result<Option<(Node, Lsn)>> {
     let (cluster, marker) = (
         &instance.cluster,
         instance.marker.as_ref().ok_or("has no copy")?,
     );
-    let by_rank = || {
-        let rank = rank(instance, own).ok_or("has no copy")?;
-        // Nothing can be more recent than what has just been created.
-        let others = cluster
-            .others()
-            .filter(|it| marker.term > 0 || cluster.reports.contains_key(&it.name));
-        check_rank(rank, others.map(|it| it.name.as_str()), &cluster.reports).map(|()| None)
-    };
+    let by_rank = || elect_by_rank(instance, own.position).map(|()| None);
     let Some(record) = &cluster.record else {
         return by_rank();
     };
@@ -117,14 +134,15 @@ fn catch_up(instance: &mut Instance, (node, end): (Node, Lsn)) -> Result<()> {
 }
 
 pub(crate) fn promote(instance: &mut Instance, limit: Duration) -> Result<()> {
-    let status = prepare(instance, limit)?;
-    let mut verdict = Ok(None);
-    poll(PEER_PATIENCE, || {
-        verdict = elect(instance, &status);
-        verdict.is_ok().then_some(())
-    });
-    if let Some(source) = verdict? {
-        catch_up(instance, source)?;
+    prepare(instance)?;
+    let stop = CleanStop::find(instance);
+    if let Some(stop) = &stop {
+        await_election(|| elect_stopped(instance, stop))?;
+    } else {
+        let status = read_log(instance, limit)?;
+        if let Some(source) = await_election(|| elect(instance, &status))? {
+            catch_up(instance, source)?;
+        }
     }
     let own_term = instance.marker.as_ref().map_or(0, |it| it.term);
     instance.mark(own_term, Phase::Elected)?;
@@ -136,7 +154,10 @@ pub(crate) fn promote(instance: &mut Instance, limit: Duration) -> Result<()> {
         instance.runtime.alone_since_ms,
     ) = (true, false, None);
     instance.follow(Upstream::None)?;
-    let status = end_recovery(instance, limit)?;
+    let status = match stop {
+        Some(_) => instance.launch_primary(limit)?,
+        None => end_recovery(instance, limit)?,
+    };
     primary::create_role(instance)?;
     let record = next_record(instance, &status, own_term);
     let term = record.term;
@@ -152,8 +173,8 @@ pub(crate) fn promote(instance: &mut Instance, limit: Duration) -> Result<()> {
     instance.configure()
 }
 
-/// Returns the status of a standby that has read its own log to the end.
-fn prepare(instance: &mut Instance, limit: Duration) -> Result<Status> {
+/// Checks that this node has a complete copy. Creates the database if there is none yet.
+fn prepare(instance: &mut Instance) -> Result<()> {
     if instance.marker.is_none() && !rebuild::is_running(instance.paths())? {
         creation::check_creator(&instance.server.params, &instance.cluster)?;
         creation::create(&instance.server, &instance.cluster.me.name)?;
@@ -167,7 +188,11 @@ fn prepare(instance: &mut Instance, limit: Duration) -> Result<Status> {
     if !is_usable || rebuild::is_running(instance.paths())? {
         return Err("has no complete copy".into());
     }
-    instance.write_passfile()?;
+    instance.write_passfile()
+}
+
+/// Returns the status of a standby that has read its own log to the end.
+fn read_log(instance: &mut Instance, limit: Duration) -> Result<Status> {
     instance.launch_standby()?;
     let status = instance.await_status(limit, |it| it.has_read_log)?;
     instance.server.resume_replay(&status)?;
@@ -190,9 +215,7 @@ fn end_recovery(instance: &mut Instance, limit: Duration) -> Result<Status> {
     {
         // Only a primary can lower them.
         server::stop(instance.paths(), limit)?;
-        instance.runtime.launch = Some(instance.server.launch()?);
-        instance.save()?;
-        status = instance.await_status(limit, |_| true)?;
+        status = instance.launch_primary(limit)?;
     }
     if status.is_standby {
         Err("has not finished its recovery".into())
@@ -217,6 +240,7 @@ pub(crate) fn next_record(instance: &Instance, status: &Status, own_term: u64) -
         term,
         primary: cluster.me.name.clone(),
         timeline: status.timeline,
+        first_position: status.position,
         synchronous: BTreeSet::new(),
         abandoned: earlier.chain(own_term + 1..term).collect(),
     }

@@ -19,6 +19,9 @@ pub(crate) struct Record {
     /// The node that was promoted last.
     pub(crate) primary: String,
     pub(crate) timeline: u32,
+    /// The end of the log when this term began. A term may continue the timeline of the one before.
+    #[serde(default)]
+    pub(crate) first_position: Lsn,
     pub(crate) synchronous: BTreeSet<String>,
     /// Terms whose data left the cluster with their primary. Their timelines may have been numbered again.
     pub(crate) abandoned: Vec<u64>,
@@ -50,6 +53,9 @@ pub(crate) struct Report {
     pub(crate) score: i32,
     pub(crate) term: u64,
     pub(crate) holding: Holding,
+    /// Whether this is a cleanly stopped primary, which starts when another node is to be promoted.
+    #[serde(default)]
+    pub(crate) is_stopped_primary: bool,
 }
 
 pub(crate) type Reports = BTreeMap<String, Report>;
@@ -120,6 +126,7 @@ mod tests {
             term: 1,
             primary: "p".into(),
             timeline: 2,
+            first_position: 0,
             synchronous,
             abandoned: Vec::new(),
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use systole_admin::analysis::service::ReplicaRole;
 
+use crate::clean_stop::CleanStop;
 use crate::config::{Node, Upstream};
 use crate::instance::{Instance, score};
 use crate::rebuild::{self, Method, Task};
@@ -56,6 +57,9 @@ fn repair(instance: &mut Instance) -> Result<Report> {
     if record.as_ref().is_some_and(|it| needs_copy(&marker, it)) || marker.phase == Phase::Rewinding
     {
         return begin_rebuild(instance, Method::Copy);
+    }
+    if let Some(stop) = CleanStop::find(instance) {
+        return Ok(stay_stopped(instance, &marker, &stop));
     }
     let status = match bring_up(instance, &marker) {
         Ok(status) => status,
@@ -272,6 +276,12 @@ fn find_divergence(
     (primary, record): (&Node, &Record),
     status: &Status,
 ) -> Result<Option<Method>> {
+    if status.timeline >= record.timeline {
+        // Unless the primary has only restarted, the timeline's number was used twice.
+        let is_prefix =
+            status.timeline == record.timeline && status.position <= record.first_position;
+        return Ok((!is_prefix).then_some(Method::Copy));
+    }
     let history = instance.server.history(primary, record.timeline)?;
     let Some(fork) = timeline::fork_point(&history, status.timeline) else {
         return Ok(Some(Method::Copy));
@@ -343,8 +353,41 @@ fn stand_for_election(instance: &mut Instance, status: &Status) -> Result<Report
         }
         Ok(None) => instance.report(ReplicaRole::Waiting, score::STANDBY, "can be promoted"),
         Ok(Some(_)) => instance.report(ReplicaRole::Waiting, score::BEHIND, "can be promoted"),
+        Err(_) if can_ask_stopped_primary(instance, status) => {
+            instance.report(ReplicaRole::Waiting, score::BEHIND, "can be promoted")
+        }
         Err(cause) => instance.waiting(cause),
     };
-    report.holding = promotion::rank(instance, status).map_or(report.holding, Holding::Ranked);
+    let rank = promotion::rank(instance, status.position);
+    report.holding = rank.map_or(report.holding, Holding::Ranked);
     Ok(report)
+}
+
+/// Whether this standby could catch up with a primary that starts only for an election.
+fn can_ask_stopped_primary(instance: &Instance, status: &Status) -> bool {
+    let (cluster, marker) = (&instance.cluster, instance.marker.as_ref());
+    (cluster.record.as_ref()).is_some_and(|record| {
+        (cluster.reports.get(&record.primary)).is_some_and(|it| it.is_stopped_primary)
+            && marker.is_some_and(|it| it.term == record.term && it.phase == Phase::Standby)
+            && status.system_id == record.system_id
+    })
+}
+
+/// Scores a cleanly stopped primary while there is no other.
+fn stay_stopped(instance: &Instance, marker: &Marker, stop: &CleanStop) -> Report {
+    // The server may be unable to start, because its last promotion has failed.
+    let has_failed = marker.phase == Phase::Elected;
+    let score = if has_failed {
+        score::LAST_RESORT
+    } else {
+        score::PRIMARY
+    };
+    let mut report = match promotion::elect_stopped(instance, stop) {
+        Ok(()) => instance.report(ReplicaRole::Waiting, score, "can be promoted"),
+        Err(cause) => instance.waiting(cause),
+    };
+    let rank = promotion::rank(instance, stop.checkpoint);
+    report.holding = rank.map_or(report.holding, Holding::Ranked);
+    report.is_stopped_primary = !has_failed;
+    report
 }

@@ -7,9 +7,13 @@ pub(crate) fn fork_point(history: &str, timeline: u32) -> Option<Lsn> {
     history.lines().find_map(|line| {
         let mut words = line.split_whitespace();
         (words.next()?.parse() == Ok(timeline)).then_some(())?;
-        let (high, low) = words.next()?.split_once('/')?;
-        Some(u64::from_str_radix(high, 16).ok()? << 32 | u64::from_str_radix(low, 16).ok()?)
+        parse_lsn(words.next()?)
     })
+}
+
+pub(crate) fn parse_lsn(text: &str) -> Option<Lsn> {
+    let (high, low) = text.split_once('/')?;
+    Some(u64::from_str_radix(high, 16).ok()? << 32 | u64::from_str_radix(low, 16).ok()?)
 }
 
 /// Whether a file of `pg_wal` is a segment that holds any of the log from `first` to `last`.

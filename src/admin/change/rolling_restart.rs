@@ -17,7 +17,7 @@ use crate::{
     ops::replicas::{is_promoted_on, lagging_nodes},
     ops::restart::{self, SavedTargetRoles, WAIT_TIMEOUT_MS, has_promoted},
     policy::facts::Facts,
-    terms::CrmExit,
+    terms::{CrmExit, Role},
     waiting::InterruptibleWait,
     xml::Element,
 };
@@ -50,22 +50,48 @@ pub fn restart(
 pub(super) fn steps(cib: &Cib, id: &str) -> Result<Vec<Element>, Failure> {
     let facts = facts_of(cib);
     let Some(clone) = rolling_clone(&facts, id) else {
-        let mut copy = InMemoryCib(cib.clone());
-        let before = SavedTargetRoles::record(cib.root(), &[id.to_owned()])?;
-        before.stop(&mut copy)?;
-        let stopped = copy.0.root().clone();
-        before.restore(&mut copy)?;
-        return Ok(vec![stopped, copy.0.into_root()]);
+        return steps_through(cib, id, Role::Stopped);
     };
-    let steps = restart_order(&facts, &clone).into_iter().flat_map(|node| {
+    let mut steps = Vec::new();
+    for node in restart_order(&facts, &clone) {
+        if is_database_primary(&facts, &clone, &node) {
+            steps.extend(steps_through(cib, &clone, Role::Unpromoted)?);
+            continue;
+        }
         let mut banned = cib.root().clone();
         let constraints = banned
             .child_or_new("configuration")
             .child_or_new("constraints");
         constraints.push(restart::temporary_ban(&clone, &node, None));
-        [banned, cib.root().clone()]
-    });
-    Ok(steps.collect())
+        steps.extend([banned, cib.root().clone()]);
+    }
+    Ok(steps)
+}
+
+/// Returns the CIB with a resource's target role set, and with it restored.
+fn steps_through(cib: &Cib, id: &str, role: Role) -> Result<Vec<Element>, Failure> {
+    let mut copy = InMemoryCib(cib.clone());
+    let before = SavedTargetRoles::record(cib.root(), &[id.to_owned()])?;
+    before.set(&mut copy, role)?;
+    let lowered = copy.0.root().clone();
+    before.restore(&mut copy)?;
+    Ok(vec![lowered, copy.0.into_root()])
+}
+
+/// Whether a node has the primary of `ocf:systole:postgresql`. Its demotion stops the server, and it
+/// must be promoted again, because no standby has its unlogged tables.
+fn is_database_primary(facts: &Facts, clone: &str, node: &str) -> bool {
+    let top = find_resource(facts, clone);
+    top.zip(facts.node_by_name(node))
+        .is_some_and(|(top, node)| {
+            let mut agents = facts
+                .leaves(top)
+                .into_iter()
+                .map(|it| &facts.rscs[it].agent);
+            is_promoted_on(facts, top, node)
+                && agents
+                    .all(|it| it.kind == "postgresql" && it.provider.as_deref() == Some("systole"))
+        })
 }
 
 /// Returns the id of the clone with several running instances that `id` stands for. A member of a
@@ -112,7 +138,11 @@ fn restart_clone(
         (restart_order(&facts_of(&access.cib()?), clone).into_iter()).find(|it| left.contains(it))
     {
         left.retain(|it| *it != node);
-        let restarted = restart::restart_within(access, clone, Some(&node), None)
+        let restarted = match is_database_primary(&facts_of(&access.cib()?), clone, &node) {
+            true => restart::demote_and_promote(access, clone),
+            false => restart::restart_within(access, clone, Some(&node), None),
+        };
+        let restarted = restarted
             .and_then(|()| before.await_health(access, &node))
             .and_then(|()| await_confirmation(access, &[clone.to_owned()]))
             .and_then(|()| before.await_health(access, &node));

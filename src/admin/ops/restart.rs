@@ -56,7 +56,7 @@ fn restart_before(
     let before = SavedTargetRoles::record(fetch_resources(access, ids)?.root(), ids)?;
     let deferral = DeferredTermination::begin();
     let stopped = before
-        .stop(access)
+        .set(access, Role::Stopped)
         .and_then(|()| wait_until(access, ids, "stop", deadline, is_stopped));
     // Restore the target roles even if the stop failed.
     let edited = before.restore(access);
@@ -182,6 +182,22 @@ fn restart_on(
         .and_then(|_| wait_until(access, &ids, "start", deadline, is_complete))
 }
 
+/// Demotes a clone's promoted instance, and lets the cluster promote one again.
+pub(crate) fn demote_and_promote(access: &mut dyn Access, clone: &str) -> Result<(), Failure> {
+    let ids = [clone.to_owned()];
+    let before = SavedTargetRoles::record(fetch_resources(access, &ids)?.root(), &ids)?;
+    let is_demoted = |facts: &Facts, id: &str| !has_promoted(facts, id);
+    let deferral = DeferredTermination::begin();
+    let demoted = before
+        .set(access, Role::Unpromoted)
+        .and_then(|()| wait_until(access, &ids, "demote", None, is_demoted));
+    let edited = before.restore(access);
+    drop(deferral);
+    demoted
+        .and(edited)
+        .and_then(|()| wait_until(access, &ids, "promote", None, has_promoted))
+}
+
 /// Whether an instance of this clone is promoted.
 pub(crate) fn has_promoted(facts: &Facts, clone: &str) -> bool {
     primitives(facts, clone).any(|it| it.role == Role::Promoted && !it.active.is_empty())
@@ -224,11 +240,12 @@ impl SavedTargetRoles {
         all.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Sets the target roles to `Stopped`.
-    pub(crate) fn stop(&self, access: &mut dyn Access) -> Result<(), Failure> {
+    /// Sets the target roles.
+    pub(crate) fn set(&self, access: &mut dyn Access, role: Role) -> Result<(), Failure> {
+        let role = role.to_string();
         let all = |root: &mut _| {
             let mut ids = self.0.iter();
-            ids.try_for_each(|(id, _)| put_meta(root, id, "target-role", Some("Stopped")))
+            ids.try_for_each(|(id, _)| put_meta(root, id, "target-role", Some(&role)))
         };
         edit(access, all).map(drop)
     }

@@ -1,0 +1,93 @@
+//! A primary that was stopped cleanly. It is promoted again without a recovery, which would empty
+//! its unlogged tables, so it stays stopped until the cluster has chosen a primary.
+
+use crate::instance::Instance;
+use crate::record::{Lsn, Record};
+use crate::server;
+use crate::state::{Marker, Phase};
+use crate::timeline::parse_lsn;
+
+/// The last checkpoint of a server that was not in recovery when it shut down.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CleanStop {
+    system_id: String,
+    timeline: u32,
+    pub(crate) checkpoint: Lsn,
+}
+
+impl CleanStop {
+    /// Returns `None` if the server runs, or can only start as a standby.
+    pub(crate) fn find(instance: &Instance) -> Option<Self> {
+        let paths = instance.paths();
+        let is_stopped = server::postmaster(paths).is_none()
+            && !server::is_standby(paths)
+            && !paths.data().join("recovery.signal").exists();
+        let marker = instance.marker.as_ref().filter(|_| is_stopped)?;
+        // The start as a standby reports a damaged control file, and repairs it.
+        let control = instance.server.control_data(&paths.data());
+        let control = control.unwrap_or_default();
+        let read = || {
+            (control.get("Database cluster state")? == "shut down").then_some(())?;
+            Some(Self {
+                system_id: control.get("Database system identifier")?.clone(),
+                timeline: control
+                    .get("Latest checkpoint's TimeLineID")?
+                    .parse()
+                    .ok()?,
+                checkpoint: parse_lsn(control.get("Latest checkpoint location")?)?,
+            })
+        };
+        let (node, record) = (&instance.cluster.me.name, instance.cluster.record.as_ref());
+        read().filter(|it| it.may_resume(node, marker, record))
+    }
+
+    /// Whether the directory has the whole history of the database, as far as the record can tell.
+    fn may_resume(&self, node: &str, marker: &Marker, record: Option<&Record>) -> bool {
+        let was_primary = match marker.phase {
+            Phase::Primary | Phase::Elected => true,
+            Phase::Standby => marker.term == 0,
+            Phase::Forked | Phase::Rewinding | Phase::Inconsistent => false,
+        };
+        was_primary
+            && record.is_none_or(|it| {
+                (it.primary.as_str(), it.term) == (node, marker.term)
+                    && (&it.system_id, it.timeline) == (&self.system_id, self.timeline)
+                    // An earlier checkpoint is that of a restored copy.
+                    && self.checkpoint >= it.first_position
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_recorded_primary_resumes_and_only_with_its_latest_data() {
+        let stop = |timeline, checkpoint| CleanStop {
+            system_id: "1".into(),
+            timeline,
+            checkpoint,
+        };
+        let marker = |term, phase| Marker { term, phase };
+        let record = Record {
+            system_id: "1".into(),
+            version: "15".into(),
+            term: 3,
+            primary: "p".into(),
+            timeline: 2,
+            first_position: 500,
+            synchronous: Default::default(),
+            abandoned: Vec::new(),
+        };
+        let (record, primary) = (Some(&record), marker(3, Phase::Primary));
+        assert!(stop(2, 500).may_resume("p", &primary, record));
+        assert!(!stop(2, 500).may_resume("a", &primary, record));
+        assert!(!stop(2, 499).may_resume("p", &primary, record));
+        assert!(!stop(3, 600).may_resume("p", &primary, record));
+        assert!(!stop(2, 600).may_resume("p", &marker(2, Phase::Primary), record));
+        assert!(!stop(2, 600).may_resume("p", &marker(3, Phase::Forked), record));
+        assert!(stop(1, 100).may_resume("p", &marker(0, Phase::Standby), None));
+        assert!(!stop(1, 100).may_resume("p", &marker(1, Phase::Standby), None));
+    }
+}
