@@ -163,6 +163,7 @@ pub(super) async fn local_report(
         ahead_ms: 0,
         round_trip_ms: 0,
         version: env!("CARGO_PKG_VERSION").into(),
+        protocol: crate::rpc::PROTOCOL,
         agents: request
             .agents
             .iter()

@@ -90,7 +90,7 @@ impl<'a> IdentitySwitch<'a> {
     pub(super) fn lock(paths: &'a Paths) -> Result<Self, Failure> {
         let lock = File::open(&paths.data).map_err(|e| io_failure("open", &paths.data, e))?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            // The daemon of an earlier release does not hold the lock.
+            // A daemon of release 0.2.0 or earlier, which is to be stopped first, holds no lock.
             Ok(()) if !is_daemon_running(paths) => Ok(Self { paths, _lock: lock }),
             Ok(()) | Err(rustix::io::Errno::WOULDBLOCK) => {
                 let text = format!(

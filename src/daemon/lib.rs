@@ -44,6 +44,7 @@ mod preflight;
 mod problems;
 mod process_alias;
 mod readiness;
+mod releases;
 mod reload;
 pub mod remote;
 mod renewal;

@@ -294,7 +294,7 @@ pub(super) async fn fetch_from_peers(
         .collect();
     let mut newest: BTreeMap<(String, String), Secret> = BTreeMap::new();
     for result in tasks {
-        // Skip peers that are offline or run an earlier release.
+        // Skip peers that are offline.
         let Ok(Ok(result)) = result.await else {
             continue;
         };

@@ -1,6 +1,5 @@
 //! `systole check-settings`, and the daemon's knowledge of mistakes in its settings files.
 
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -8,14 +7,12 @@ use std::time::Duration;
 
 use super::outcome::{Failure, rpc_failure, run_and_report};
 use crate::process::{self, ProcessExit, ProcessSpec};
-use crate::raft::{Level, UPGRADE_STEP};
-use crate::rpc::{self, AdminRequest, AdminResponse, ClusterRequest, Paths, Question as _};
+use crate::rpc::{self, AdminResponse, ClusterRequest, Paths, Question as _};
 use crate::terms::CrmExit;
 
 const COMMAND: &str = "check-settings";
 const STORE_FILE: &str = "raft.redb";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
-const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of the last inspection, so that a status request reads no file.
 static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
@@ -51,7 +48,7 @@ pub fn check_settings(args: &CheckSettingsArgs) -> ExitCode {
                 );
                 (CrmExit::CONFIG, text)
             })?;
-            check_running_level(&paths).map_err(|why| (CrmExit::CONFIG, why))?;
+            crate::releases::check_running_daemon(&paths).map_err(|why| (CrmExit::CONFIG, why))?;
         }
         if args.reload {
             check_reload(&paths)?;
@@ -69,26 +66,6 @@ fn check_reload(paths: &Paths) -> Result<(), Failure> {
             format!("the daemon cannot be reloaded now: {message}"),
         )),
         _ => Ok(()),
-    }
-}
-
-/// Fails if a daemon is running in a cluster that this release could not rejoin.
-fn check_running_level(paths: &Paths) -> Result<(), String> {
-    let response = UnixStream::connect(&paths.socket).ok().and_then(|_| {
-        rpc::call_blocking(&paths.socket, &AdminRequest::Status, STATUS_TIMEOUT).ok()
-    });
-    let Some(AdminResponse::Status(status)) = response else {
-        return Ok(());
-    };
-    // The first release reports no level.
-    let level: Level =
-        serde_json::from_value(status.more["level"]["now"].clone()).unwrap_or(Level::FIRST);
-    // A node that has just joined knows neither the members nor the level.
-    match status.members.is_empty() || !level.is_obsolete() {
-        true => Ok(()),
-        false => Err(format!(
-            "the running cluster is at level {level}, which a reload cannot upgrade: {UPGRADE_STEP}"
-        )),
     }
 }
 

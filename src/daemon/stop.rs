@@ -116,8 +116,7 @@ pub(super) async fn await_cluster_stop(raft: &Raft, me: NodeId, shared: &SharedS
 }
 
 /// Two-node mode: waits until the CIB records this node's shutdown, and returns whether it does.
-/// Only then may a node that leaves resources running give up its vote: without that record, a peer
-/// of an earlier release would take them for stopped.
+/// The peer needs that record to keep the shutdown locks, and to tell a shutdown of both nodes.
 pub(super) async fn await_recorded_exit(raft: &Raft, me: NodeId) -> bool {
     let is_recorded = || {
         let local = raft.local();
@@ -356,8 +355,8 @@ pub(super) struct GracefulShutdown<'a> {
     pub(super) executor: &'a executor::driver::Handle,
     pub(super) shutdown_handle: &'a ShutdownHandle,
     pub(super) guard_client: &'a Mutex<GuardClient>,
-    /// The resources in the guard's journal, if it has one.
-    pub(super) journaled: Option<BTreeSet<RscId>>,
+    /// The resources in the guard's journal.
+    pub(super) journaled: BTreeSet<RscId>,
     /// Shutdown timeout, unless `shutdown-escalation` is set.
     pub(super) timeout: Duration,
 }
@@ -493,15 +492,9 @@ impl GracefulShutdown<'_> {
     }
 
     fn guarded(&self) -> BTreeSet<RscId> {
-        let local = self.raft.local();
-        let guard_client = || self.guard_client.lock().expect("lock is not poisoned");
-        let mut guarded = match &self.journaled {
-            Some(journaled) => journaled.clone(),
-            // The guard of an earlier release has no journal, and is replaced after the probes.
-            None if guard_client().is_outdated() => unprobed::managed_on(&local.cib, self.name),
-            None => BTreeSet::new(),
-        };
-        guard_client().apply_registrations(&mut guarded);
+        let mut guarded = self.journaled.clone();
+        let guard_client = self.guard_client.lock();
+        (guard_client.expect("lock is not poisoned")).apply_registrations(&mut guarded);
         guarded
     }
 

@@ -184,11 +184,6 @@ impl TokenArgs {
     fn send(&self, request: &AdminRequest) -> Result<AdminResponse, Failure> {
         let socket = Paths::from_dir_or_env(self.dir.as_deref()).socket;
         match rpc::call_blocking(&socket, request, REQUEST_TIMEOUT).map_err(rpc_failure)? {
-            AdminResponse::Failed { exit, message } if message.starts_with("nothing is called") => {
-                let text = "the running daemon is too old for this request: run `systemctl reload \
-                            systole` to start the installed version";
-                Err((exit, text.into()))
-            }
             AdminResponse::Failed { exit, message } => Err((exit, message)),
             response => Ok(response),
         }

@@ -86,11 +86,11 @@ impl DaemonClient {
             AdminResponse::Status(status) => *status,
             other => return Err(error_message(&other)),
         };
-        // A daemon of the previous release does not support this request; continue without its
-        // metrics.
-        let daemon_metrics = match both.1.map_err(|e| e.to_string())? {
-            AdminResponse::Json(value) => serde_json::from_value(value).unwrap_or_default(),
-            _ => MetricsResponse::default(),
+        let daemon_metrics: MetricsResponse = match both.1.map_err(|e| e.to_string())? {
+            AdminResponse::Json(value) => {
+                serde_json::from_value(value).map_err(|e| e.to_string())?
+            }
+            other => return Err(error_message(&other)),
         };
         if let Some(cib) = known_cib {
             self.cib = Some((cib.version().to_string(), cib.clone()));

@@ -10,15 +10,15 @@ use systole_lab::cluster::Cluster;
 use systole_lab::lab::Lab;
 
 use crate::cluster::lab_of;
-use crate::released::{unpack_last_release, unpack_state};
+use crate::released::{REFUSED_RELEASE, unpack_last_release, unpack_release, unpack_state};
 use crate::upgrade::becomes;
 
 macro_rules! scenarios {
     ($($release:literal),*) => {
         &[
             (
-                "stored::live_upgrade_is_refused_below_level_4",
-                live_upgrade_is_refused_below_level_4,
+                "stored::only_the_last_release_upgrades_live",
+                only_the_last_release_upgrades_live,
             ),
             $(
                 (concat!("stored::all_nodes_of_", $release), || all_nodes($release)),
@@ -32,7 +32,7 @@ macro_rules! scenarios {
 }
 
 pub(crate) const SCENARIOS: &[crate::Scenario] =
-    scenarios!("d1bc13c", "e8396a7", "468780e", "ea75f568");
+    scenarios!("d1bc13c", "e8396a7", "468780e", "ea75f568", "8c70662c");
 
 /// The releases without an ownership record.
 const BELOW_LEVEL_3: [&str; 2] = ["d1bc13c", "e8396a7"];
@@ -225,41 +225,80 @@ fn two_nodes(release: &str, starts_alone: bool) {
     it.wait("the resource", || it.runs_db(1));
 }
 
-/// The last release runs at level 3 for as long as the stored `level-limit` says so.
-fn live_upgrade_is_refused_below_level_4() {
+/// Each way to upgrade h1 is refused until no node runs the release before the last.
+fn only_the_last_release_upgrades_live() {
     let lab = lab_of(3, false);
-    let last = lab.dir().join("program/released");
-    if !unpack_last_release(&last) {
-        return crate::skip("the last release is missing");
+    let [refused, last, steps] =
+        ["refused", "released", "steps"].map(|it| lab.dir().join("program").join(it));
+    if !unpack_release(REFUSED_RELEASE, &refused) || !unpack_last_release(&last) {
+        return crate::skip("an earlier release is missing");
     }
-    becomes(&lab, "systole", &last);
-    let it = Stored::unpack(&lab, "468780e", "uneven");
-    it.start(&[1, 2, 3]);
-    it.wait("quorum", || it.status(1)["quorate"] == true);
-    let steps = lab.dir().join("program/steps");
     std::fs::write(&steps, include_str!("../../src/packages/steps")).unwrap();
-    let checks = [
-        format!("{} check-settings", lab.program().display()),
-        format!(
-            ". {}; program={}; refuse_live_upgrade",
-            steps.display(),
-            last.display()
-        ),
-    ];
-    let run = |check: &String| it.cluster.run("host1", &["sh", "-ec", check]).unwrap();
-    for refusal in checks.iter().map(run) {
-        assert_ne!(refusal.code, 0);
-        let text = refusal.err;
-        assert!(
-            text.contains("level 3") && text.contains("ea75f568"),
-            "{text}"
+    becomes(&lab, "systole", &refused);
+    becomes(&lab, "crm", &refused);
+    let it = Stored::unpack(&lab, REFUSED_RELEASE, "uneven");
+    it.start(&[1, 2, 3]);
+    it.await_upgrade(&[1, 2, 3]);
+    let new = lab.program().display().to_string();
+    let run = |host: &str, code: &str| it.cluster.run(host, &["sh", "-ec", code]).unwrap();
+    let expect_checks = |is_refused: bool| {
+        let package = format!(
+            ". {}; program=systole; refuse_live_upgrade",
+            steps.display()
         );
+        for check in [format!("{new} check-settings"), package] {
+            let output = run("host1", &check);
+            let is_explained = output.err.contains("upgrade every node to release 0.3.0");
+            let found = (output.code != 0, is_explained);
+            assert_eq!(found, (is_refused, is_refused), "{check}: {}", output.err);
+        }
+    };
+    let stop = |host: &str| {
+        let daemon = it.cluster.daemon(host).unwrap();
+        it.cluster
+            .signal_daemon(host, rustix::process::Signal::TERM)
+            .unwrap();
+        lab.wait_for_exit(&daemon, Duration::from_secs(60)).unwrap();
+    };
+    expect_checks(true);
+
+    let before = it.crm(2, "configure show");
+    let (token, dir) = (it.read("token"), "/run/another-node");
+    stop("host1");
+    let start = run("host1", &format!("timeout 30 {new} daemon --profile wan"));
+    assert!(
+        start.code != 0 && start.err.contains("the earlier one on h2, h3"),
+        "{}",
+        start.err
+    );
+    assert_eq!(it.crm(2, "configure show"), before);
+
+    becomes(&lab, "systole", &last);
+    it.start(&[1]);
+    for n in [2, 3] {
+        it.await_upgrade(&[1, 2, 3]);
+        expect_checks(true);
+        stop(&format!("host{n}"));
+        it.start(&[n]);
     }
-    it.wait("the end of the limit", || {
-        it.crm(1, "configure property level-limit=4");
-        it.status(1)["more"]["level"]["now"] == 4
-    });
-    for accepted in checks.iter().map(run) {
-        assert_eq!(accepted.code, 0, "{}", accepted.err);
+    it.await_upgrade(&[1, 2, 3]);
+    expect_checks(false);
+
+    becomes(&lab, "systole", &lab.program());
+    for n in [1, 2, 3] {
+        stop(&format!("host{n}"));
+        it.start(&[n]);
+        it.await_upgrade(&[1, 2, 3]);
     }
+    let join = format!(
+        "SYSTOLE_DIR={dir} {} join --name h4 --address 10.77.0.1:6405 {token}",
+        refused.display()
+    );
+    let output = run("host1", &join);
+    assert!(
+        output.err.contains("install the members' release"),
+        "{}",
+        output.err
+    );
+    assert_eq!(it.crm(2, "configure show"), before);
 }

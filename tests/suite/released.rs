@@ -9,23 +9,25 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The binary of the only release from which nodes upgrade one at a time.
-const LAST_RELEASE: &str = "released/ea75f568/systole.xz";
+use crate::repository;
+
+/// The only release from which nodes upgrade one at a time.
+const LAST_RELEASE: &str = "8c70662c";
+/// The release before it, which has the same cluster level.
+pub(crate) const REFUSED_RELEASE: &str = "ea75f568";
 
 /// Returns the directory of each release in `tests/released`.
-#[allow(dead_code, reason = "not every test program uses it")]
 pub(crate) fn stored() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    let folder = repository().join("tests/released");
     let entries = std::fs::read_dir(folder).expect("readable").flatten();
     let is_release = |path: &PathBuf| path.join("state").is_dir();
     let mut found: Vec<PathBuf> = entries.map(|it| it.path()).filter(is_release).collect();
     found.sort();
-    assert!(found.len() >= 4, "{found:?}");
+    assert!(found.len() >= 5, "{found:?}");
     found
 }
 
 /// Unpacks a node's data directory.
-#[allow(dead_code, reason = "not every test program uses it")]
 pub(crate) fn unpack_state(archive: &Path, into: &Path) {
     let mut tar = Command::new("tar");
     tar.arg("--no-same-owner").arg("-xzf").arg(archive);
@@ -33,12 +35,17 @@ pub(crate) fn unpack_state(archive: &Path, into: &Path) {
     assert!(unpacked.status.success(), "{unpacked:?}");
 }
 
+/// Unpacks the last release's binary, as [`unpack_release`] does.
+pub(crate) fn unpack_last_release(to: &Path) -> bool {
+    unpack_release(LAST_RELEASE, to)
+}
+
 /// Unpacks the binary that `.ci/released` has built, or else the original. If neither exists,
 /// reports that and returns false.
-pub(crate) fn unpack_last_release(to: &Path) -> bool {
-    let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("target");
-    let built = Some(target.join(LAST_RELEASE)).filter(|it| it.is_file());
-    let Some(packed) = built.or_else(|| crate::fixtures::shared(LAST_RELEASE)) else {
+pub(crate) fn unpack_release(commit: &str, to: &Path) -> bool {
+    let path = format!("released/{commit}/systole.xz");
+    let built = Some(repository().join("target").join(&path)).filter(|it| it.is_file());
+    let Some(packed) = built.or_else(|| crate::fixtures::shared(&path)) else {
         return false;
     };
     // Another test's fork would inherit a descriptor of this process, and make the file busy.

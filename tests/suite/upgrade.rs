@@ -16,15 +16,12 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use systole::terms::{DateTime, NodeId};
 use systole::xml::write::pretty;
-use systole_cluster::raft::{Level, Member, Raft, State, Transport, TransportError};
+use systole_cluster::raft::{Member, Raft, State, Transport, TransportError};
 use systole_cluster::rpc::{NodeConfig, Paths};
 
 use super::released::{unpack_last_release, unpack_state};
 use crate::loopback::{Cluster, Launcher, SYSTOLE};
 use crate::wait::within;
-
-/// The level of a fully upgraded cluster.
-const OURS: u64 = Level::MAX_SUPPORTED.0 as u64;
 
 /// A transport that reaches no peer.
 struct Nobody;
@@ -133,12 +130,6 @@ impl MixedCluster {
             nodes.launcher = if old_nodes.contains(&n) { &old } else { &new }.clone();
             nodes.add_node();
             nodes.launcher = new.clone();
-            // The last release creates a cluster at level 1.
-            nodes.eventually("the level is raised", |it| {
-                let status = it.say(n, "crm cluster status --json");
-                let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
-                status["more"]["level"]["now"] == OURS
-            });
         }
         Some(Self { nodes, old, new })
     }
@@ -234,16 +225,14 @@ fn rolling_upgrade_and_downgrade_lose_no_acknowledged_write() {
 }
 
 #[test]
-fn this_release_and_the_last_join_each_other() {
-    for old_nodes in [&[1][..], &[2, 3]] {
-        let Some(mut cluster) = MixedCluster::with_last_release_on(old_nodes) else {
-            return;
-        };
-        cluster.stop(1);
-        cluster
-            .nodes
-            .say(2, "crm configure property stonith-enabled=false");
-        let shown = cluster.nodes.say(3, "crm configure show");
-        assert!(shown.contains("stonith-enabled=false"), "{shown}");
-    }
+fn this_release_joins_a_cluster_of_the_last() {
+    let Some(mut cluster) = MixedCluster::with_last_release_on(&[1]) else {
+        return;
+    };
+    cluster.stop(1);
+    cluster
+        .nodes
+        .say(2, "crm configure property stonith-enabled=false");
+    let shown = cluster.nodes.say(3, "crm configure show");
+    assert!(shown.contains("stonith-enabled=false"), "{shown}");
 }

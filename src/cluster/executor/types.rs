@@ -386,7 +386,8 @@ pub struct Execution {
     pub shutdown_lock: Option<i64>,
     /// `on-fail=ignore`: does not count as a failure.
     pub ignore_failure: bool,
-    /// How a failure relates to the ones before it. A remote node of the last release does not say.
+    /// How a failure relates to the ones before it. A remote node before 0.3.0 does not say,
+    /// and the check of the members' releases does not see remote nodes.
     #[serde(default)]
     pub recurrence: crate::cib::status::record::Recurrence,
 }

@@ -120,19 +120,15 @@ pub(super) async fn write_frame<W: AsyncWriteExt + Unpin>(
     to.flush().await
 }
 
-/// Reads one frame. Frames without the flag are skipped: `ea75f568` sends some while it joins, and a
-/// closed connection would look like the exit of this daemon.
+/// Reads one frame.
 pub(super) async fn read_frame<T: LeaseFrame>(
     from: &mut (impl AsyncReadExt + Unpin),
 ) -> io::Result<T> {
-    loop {
-        let head = from.read_u16().await?;
-        let mut body = vec![0; usize::from(head & !PROTOBUF_FLAG)];
-        from.read_exact(&mut body).await?;
-        if head & PROTOBUF_FLAG != 0 {
-            return T::decode(&body);
-        }
-    }
+    let length = from.read_u16().await?.checked_sub(PROTOBUF_FLAG);
+    let length = length.ok_or_else(|| io::Error::other("lease message is not protobuf"))?;
+    let mut body = vec![0; usize::from(length)];
+    from.read_exact(&mut body).await?;
+    T::decode(&body)
 }
 
 fn frame_too_long_error(length: usize) -> io::Error {
@@ -385,10 +381,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frame_without_the_flag_is_skipped() {
-        let (frame, duplicate) = round_trip(&LeaseResponse::Duplicate(7)).await;
-        let stream = [&[0, 5, 2, 5, 6, 204, 8], &frame[..]].concat();
-        let read = read_frame::<LeaseResponse>(&mut stream.as_slice()).await;
-        assert_eq!(read.expect("is understood"), duplicate);
+    async fn frame_without_the_flag_is_an_error() {
+        let (mut frame, _) = round_trip(&LeaseResponse::Duplicate(7)).await;
+        frame[0] = 0;
+        let read = read_frame::<LeaseResponse>(&mut frame.as_slice()).await;
+        assert!(read.is_err());
     }
 }

@@ -342,8 +342,7 @@ impl Machine {
     fn expire_unleased_incarnation(&mut self, now: Mono) {
         let timeout_ms = self.first_lease_timeout_ms();
         let long = |since: Mono| now.since(since) >= timeout_ms;
-        let is_overdue = self.unleased_since.is_some_and(long) || self.is_ignored_by_voters();
-        if !self.held && self.lease_until <= now && is_overdue {
+        if !self.held && self.lease_until <= now && self.unleased_since.is_some_and(long) {
             self.start_new_incarnation();
         }
     }

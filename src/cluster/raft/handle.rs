@@ -21,8 +21,8 @@ use super::level_upgrade;
 use super::log::Log;
 use super::machine::Machine;
 use super::network::{
-    ConnectionFactory, Message, Reply, check_contiguous, decode, encode, is_json_frame,
-    is_keepalive, json_refusal, repeat_until_answered, send_request,
+    ConnectionFactory, Message, Reply, check_contiguous, decode, encode, is_keepalive,
+    repeat_until_answered, send_request,
 };
 use super::override_marker::Override;
 use super::piggyback::Piggyback;
@@ -499,9 +499,6 @@ impl Raft {
     /// Handles a message sent by a peer's [`Transport::raft`] and returns the reply. `from` is the
     /// node that the peer's certificate identifies.
     pub async fn receive(&self, from: NodeId, bytes: &[u8]) -> Vec<u8> {
-        if is_json_frame(bytes) {
-            return json_refusal();
-        }
         let reply = match decode::<Message>(bytes) {
             Ok((Message::Barrier, request @ [_, ..])) => {
                 return self.inner.serve_fetch(from, request).await;

@@ -11,21 +11,29 @@ use tokio::time::{sleep, timeout};
 
 use super::handle::Inner;
 use super::instance::while_leading;
-use super::network::{Message, Reply, decode, encode, is_json_frame};
+use super::network::{Message, Reply, decode, encode};
 use super::stored::upgrade;
 use super::type_config::Request;
 use super::types::{ClientWrite, Error, Level, Member};
 use crate::clock::wall_s;
 
-/// How to upgrade a cluster that runs below this release's level.
-pub const UPGRADE_STEP: &str = "stop Systole on all nodes, install this release on each and start \
-    them again; or, without an outage, first upgrade every node to release ea75f568, remove the \
-    cluster option level-limit and wait until `crm cluster status` shows no `Level:` line";
-
 /// A member that does not report its level within this time counts as down.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between checks for members of an earlier release.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Fails with the upgrade steps, unless there are no `members` of a release before the last one.
+pub fn refuse_earlier_release(members: &[String]) -> Result<(), String> {
+    if members.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "this release cannot share a cluster with the earlier one on {}: stop Systole on all \
+         nodes, install this release on each and start them again; or, without an outage, first \
+         upgrade every node to release 0.3.0",
+        members.join(", ")
+    ))
+}
 
 /// On the first leader, raises the level. Ends once the cluster has this release's level.
 pub(super) async fn run(inner: Arc<Inner>) {
@@ -66,13 +74,7 @@ impl Inner {
             is_earlier.then(|| member.name.to_string())
         });
         let earlier: Vec<String> = join_all(polls).await.into_iter().flatten().collect();
-        if earlier.is_empty() {
-            return Ok(());
-        }
-        Err(Error::Refused(format!(
-            "this release cannot share a cluster with the earlier one on {}: {UPGRADE_STEP}",
-            earlier.join(", ")
-        )))
+        refuse_earlier_release(&earlier).map_err(Error::Refused)
     }
 
     /// Returns the highest level that a member supports, or `None` if it is down.
@@ -82,7 +84,8 @@ impl Inner {
         let reply = timeout(POLL_TIMEOUT, reply).await.ok()?.ok()?;
         match decode(&reply) {
             Ok((Reply::SupportedLevel(level), _)) => Some(level),
-            _ => is_json_frame(&reply).then_some(Level::FIRST),
+            Ok(_) => None,
+            Err(_) => Some(Level::FIRST),
         }
     }
 

@@ -74,7 +74,7 @@ pub use addresses::validate_node_addresses;
 pub use confirmed_commit::UnconfirmedChange;
 pub use handle::{ChangeStream, Config, Raft};
 pub use history::{History, HistoryEntry};
-pub use level_upgrade::UPGRADE_STEP;
+pub use level_upgrade::refuse_earlier_release;
 #[doc(hidden)]
 pub use ownership::EXECUTOR_CLIENTS;
 pub use piggyback::Piggyback;

@@ -114,18 +114,6 @@ pub(crate) fn decode<T: Protobuf>(bytes: &[u8]) -> Result<(T, &[u8]), String> {
     Ok((codec::decode(content)?, raw))
 }
 
-/// Whether a frame holds JSON, which this release does not read.
-pub(super) fn is_json_frame(bytes: &[u8]) -> bool {
-    !bytes.starts_with(&FRAME_MARKER) && bytes.len() > FRAME_MARKER.len()
-}
-
-/// Returns the reply to a JSON frame. `ea75f568` still sends one to test whether a member is up, and
-/// takes any reply for a yes.
-pub(super) fn json_refusal() -> Vec<u8> {
-    let reply = br#"{"Refused":"the cluster runs a later release: install it on this node"}"#;
-    [&length_prefix(reply)[..], reply].concat()
-}
-
 fn split_payload(bytes: &[u8], length: u32) -> Result<(&[u8], &[u8]), String> {
     let parts = bytes.split_at_checked(length as usize);
     parts.ok_or_else(|| "message shorter than its length prefix".into())

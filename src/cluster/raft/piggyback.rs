@@ -2,8 +2,7 @@
 //! own. Such a message carries a term: from the leader it is a heartbeat, and from a follower an
 //! acknowledgement. It only restarts timers. Commits and reads still need real requests.
 //!
-//! A leader resumes its requests to a node as soon as that node stops acknowledging, and so never
-//! stops them for an earlier release.
+//! A leader resumes its requests to a node as soon as that node stops acknowledging.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -157,7 +156,7 @@ mod tests {
     fn replaces_requests_only_while_the_follower_acknowledges() {
         let began = Mono::now().plus(3_600_000);
         let both = pair(began);
-        assert!(!both[0].covers(FOLLOWER, began), "an earlier release");
+        assert!(!both[0].covers(FOLLOWER, began), "it has not acknowledged");
         exchange(&both, began.plus(100));
         assert_eq!(both[1].leader_contact(), began.plus(100));
         assert!(both[0].covers(FOLLOWER, began.plus(200)));

@@ -207,6 +207,9 @@ pub(super) struct JoinRequest {
     /// The highest cluster level that the node's software supports.
     #[serde(default)]
     pub(super) speaks: Level,
+    /// The node's [`super::PROTOCOL`], or 0 if its release sends none.
+    #[serde(default)]
+    pub(super) protocol: u32,
 }
 
 /// The requests allowed without a certificate.
@@ -343,6 +346,15 @@ impl JoinHandler {
         raft: &Raft,
         join_request: JoinRequest,
     ) -> Result<JoinResponse, Error> {
+        // Nothing in its request tells the last release from those before it.
+        if join_request.protocol < super::PROTOCOL {
+            return Err(Error::Refused {
+                exit: CrmExit::UNSATISFIED,
+                message: "the new node runs an earlier release: install the members' release on \
+                          it, then retry with the same token"
+                    .into(),
+            });
+        }
         if join_request.remote {
             self.enrol(raft, &join_request.secret, &join_request.request)
                 .await
@@ -475,6 +487,7 @@ pub async fn join(paths: &Paths, params: JoinParams) -> Result<NodeConfig, Error
         request: base64::engine::general_purpose::STANDARD.encode(&key.request),
         remote: false,
         speaks: Level::MAX_SUPPORTED,
+        protocol: super::PROTOCOL,
     };
     let JoinResponse::Accepted(accepted) = send_join_request(token, &request).await? else {
         return Err(Error::Tls("unexpected response from the cluster".into()));

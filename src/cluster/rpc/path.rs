@@ -163,8 +163,7 @@ impl Path {
         }
     }
 
-    /// Whether the peer responds to a ping within the limit. The error that older releases return
-    /// for a ping counts as a response.
+    /// Whether the peer responds to a ping within the limit. An error counts as a response.
     async fn responds_within(self: &Arc<Self>, limit: Duration) -> bool {
         let ping = Arc::clone(self).request(RequestKind::Ping, Frame::default());
         match timeout(limit, ping).await {

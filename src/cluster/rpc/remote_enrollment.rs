@@ -151,6 +151,7 @@ pub async fn enrol(paths: &Paths, token: &JoinToken) -> Result<RemoteConfig, Err
         request: base64::engine::general_purpose::STANDARD.encode(&key.request),
         remote: true,
         speaks: Level::MAX_SUPPORTED,
+        protocol: super::PROTOCOL,
     };
     let JoinResponse::Enrolled(enrolled) = send_join_request(token, &request).await? else {
         return Err(Error::Tls("unexpected response from the cluster".into()));

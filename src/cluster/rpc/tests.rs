@@ -535,6 +535,5 @@ mod certificates;
 mod impersonation;
 mod paths;
 mod preauth_limits;
-mod released_messages;
 mod remote;
 mod web_auth;

@@ -146,9 +146,9 @@ mod tests {
         for text in ["migrate_to", "meta-data", "pre_notify_start", ""] {
             let verb = Verb::from(text);
             assert_eq!(verb.to_string(), text);
-            let bytes = postcard::to_vec(&verb).unwrap();
-            assert_eq!(bytes, postcard::to_vec(text).unwrap());
-            assert_eq!(postcard::from_bytes::<Verb>(&bytes).unwrap(), verb);
+            let bytes = serde_json::to_vec(&verb).unwrap();
+            assert_eq!(bytes, serde_json::to_vec(text).unwrap());
+            assert_eq!(serde_json::from_slice::<Verb>(&bytes).unwrap(), verb);
         }
         assert_eq!(Verb::from("stop"), Verb::Stop);
         assert_eq!(Verb::from("Stop"), Verb::Other("Stop".into()));

@@ -11,7 +11,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Service {
     /// Returns the agent output for these resources from all members, oldest first. Members that
-    /// are offline or run an earlier release are skipped.
+    /// are offline are skipped.
     pub(super) async fn collect_agent_output(&self, rscs: Vec<String>) -> Vec<FailureOutput> {
         let members = self.raft.local().members.clone();
         let others = members.keys().copied().filter(|id| *id != self.me);

@@ -12,8 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::Service;
 use crate::outcome::Failure;
 use crate::rpc::{
-    CallDecodeError, INPUTS, InputsRequest, NodeInputs, NodeInputsRequest, NodeInputsResponse,
-    SavedSchedulerInput,
+    InputsRequest, NodeInputs, NodeInputsRequest, NodeInputsResponse, SavedSchedulerInput,
 };
 use crate::terms::NodeId;
 use systole_admin::scheduler_inputs;
@@ -43,7 +42,7 @@ impl Service {
                     true => handle_request(&data, node_request).await,
                     false => match peers.call_named(id, node_request, NODE_TIMEOUT).await {
                         Ok(response) => response,
-                        Err(why) => NodeInputsResponse::Failed(reword_old_release_error(why)),
+                        Err(why) => NodeInputsResponse::Failed(why),
                     },
                 }
             });
@@ -62,18 +61,6 @@ impl Service {
             });
         }
         Ok(all)
-    }
-}
-
-/// Rewords the error that a node with an earlier release returns. This error is expected during a
-/// rolling upgrade.
-fn reword_old_release_error(why: String) -> String {
-    let unknown = CallDecodeError::Unknown(INPUTS.to_owned()).to_string();
-    match why.contains(&unknown) {
-        true => "not queried: its release does not support this; run the command on that node, or \
-             upgrade it"
-            .to_owned(),
-        false => why,
     }
 }
 

@@ -106,6 +106,7 @@ impl Service {
             "role_origins": self.raft.local().role_origins(),
             "fencing": { "history": *self.fencer.history() },
             "version": env!("CARGO_PKG_VERSION"),
+            "protocol": crate::rpc::PROTOCOL,
             "pid": std::process::id(),
         });
     }

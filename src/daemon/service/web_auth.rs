@@ -248,8 +248,7 @@ impl Service {
         Ok(WebAuthResponse::Text(message))
     }
 
-    /// Redeems a login code on the member that issued it. Members that run an earlier release do
-    /// not issue login codes.
+    /// Redeems a login code on the member that issued it.
     async fn redeem_login_code(&self, code: &str) -> Result<WebAuthResponse, Failure> {
         let denied = |why: &str| (CrmExit::INSUFFICIENT_PRIV, why.to_owned());
         let digest = LoginCodeStore::digest(code);

@@ -12,7 +12,7 @@ use crate::clock::wall_s;
 use crate::guard::{self, Journal};
 use crate::raft::{self, ChangeStream, MemberRole, Raft};
 use crate::rpc::{self, NodeConfig, Paths, Peers, Profile};
-use crate::{duplicate, identity_switch, known_members, presence, runtime};
+use crate::{duplicate, identity_switch, known_members, presence, releases, runtime};
 
 /// A node whose store is open.
 pub(super) struct OpenNode {
@@ -53,12 +53,18 @@ impl OpenNode {
         };
         let (transport, members) = (Arc::new(peers.clone()), known_members::read(&paths));
         let raft = Raft::start_or_repair(raft_config, transport, &members).await?;
-        tokio::spawn(known_members::run_loop(raft.clone(), paths.clone()));
         let has_journal = || runtime::guard_dir(&paths).is_some_and(|it| Journal::exists(&it));
         let startup = presence::Startup {
             boot: runtime::boot_id(),
             resumed: guard::is_alive(&paths.data) || has_journal(),
         };
+        if let Err(why) =
+            releases::check_first_start(&paths, (&raft, &peers), startup.resumed).await
+        {
+            raft.shutdown().await;
+            anyhow::bail!(why);
+        }
+        tokio::spawn(known_members::run_loop(raft.clone(), paths.clone()));
         raft::resume_quorum_override(&raft, startup.resumed).await?;
         let changes = raft.subscribe();
         let node = Self {

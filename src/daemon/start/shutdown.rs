@@ -62,7 +62,8 @@ async fn stop_resources(node: &OpenNode, components: &Components) -> ShutdownOut
             guard_client: &components.guard_client,
             journaled: runtime::guard_dir(&node.paths)
                 .as_deref()
-                .and_then(Journal::resources),
+                .and_then(Journal::resources)
+                .unwrap_or_default(),
             timeout: node.timing.leave,
         };
         shutdown.run().await

@@ -28,7 +28,7 @@ pub(crate) fn find_unprobed(
 }
 
 /// Returns the primitives that the cluster may stop on a node, as the executor names them.
-pub(super) fn managed_on(cib: &Cib, node: &NodeName) -> BTreeSet<RscId> {
+fn managed_on(cib: &Cib, node: &NodeName) -> BTreeSet<RscId> {
     let facts = facts::read(cib.root(), &input_at(wall_s()));
     if (facts.nodes.iter()).any(|it| it.name == *node && it.maintenance) {
         return BTreeSet::new();

@@ -2,7 +2,6 @@
 //! enforces its time limit even if the agent is killed first.
 //!
 //! Everything is passed in the environment, because `pgrep -f` would find it among the arguments.
-//! The agents of the last release call it too, until an upgraded node's daemon has replaced them.
 
 use std::io::Write as _;
 use std::time::Duration;

@@ -9,6 +9,9 @@ use super::PathStatus;
 /// The name of the call that returns a health report, for both peers and tools.
 pub const HEALTH_REPORT_CALL: &str = "checkup";
 
+/// The version of the protocol between members. It grows with each release.
+pub const PROTOCOL: u32 = 2;
+
 /// The name of the call that runs readiness checks, for both peers and tools.
 pub const READINESS_CALL: &str = "readiness";
 
@@ -37,6 +40,14 @@ pub struct HealthReportRequest {
     pub prerequisites: bool,
 }
 
+impl NodeHealthReport {
+    /// Whether the node has responded, and runs a release before the last one.
+    pub fn is_too_old(&self) -> bool {
+        // The last release has the same cluster level as the one before it, and no protocol number.
+        self.silent.is_none() && self.protocol == 0 && self.version != "0.3.0"
+    }
+}
+
 /// One node's health report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -54,6 +65,8 @@ pub struct NodeHealthReport {
     pub round_trip_ms: u64,
     /// The software version.
     pub version: String,
+    /// The node's [`PROTOCOL`], or 0 if its release sends none.
+    pub protocol: u32,
     /// Digest of each requested agent; `None` if it is not installed.
     pub agents: BTreeMap<String, Option<String>>,
     /// Host names that the node could not resolve.

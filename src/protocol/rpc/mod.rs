@@ -36,7 +36,7 @@ pub use cluster_request::{CLUSTER_CALL, ClusterRequest};
 pub use excerpt::{EXCERPT_CALL, excerpt_request};
 pub use health_report::{
     DISK_FULL_MIB, DISK_HANGS_MS, HEALTH_REPORT_CALL, HealthReportRequest, NodeHealthReport,
-    PrerequisiteProblem, READINESS_CALL,
+    PROTOCOL, PrerequisiteProblem, READINESS_CALL,
 };
 pub use impersonation::{ImpersonatedRequest, UserCredential, asserted_local_user};
 pub use listener::ListenerHandle;

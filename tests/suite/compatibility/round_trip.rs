@@ -1,4 +1,4 @@
-//! Round trips of released JSON messages. The tests of `rpc` include this file by path.
+//! Round trips of released JSON messages.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -3,8 +3,6 @@
 //! A voter reports the true end of its promises, and its record covers them across a restart. That
 //! leaves the wait after a voter change, which must outlast the former voters' promises:
 //!
-//! - A leader of an earlier release waits only the standard maximum. Such a node never requests
-//!   more than that, so a voter promises more only while every voter requests more.
 //! - Every node waits for the longest lease that it has recently known of, and includes that wait
 //!   in its refusals, for a leader that knows less.
 //! - After the loss timeout is lowered, a node advertises the former one for as long as such a
@@ -40,8 +38,6 @@ impl RecentLossTimeouts {
 pub(super) struct LongLeases {
     own: RecentLossTimeouts,
     advertised: RecentLossTimeouts,
-    /// Whether each node's latest heartbeat requested a long lease.
-    is_requested_by: BTreeMap<NodeId, bool>,
     pub(super) voters_changed_at: Mono,
 }
 
@@ -51,20 +47,15 @@ impl Machine {
         (self.loss_ms).max(self.long_leases.own.longest_ms().unwrap_or(0))
     }
 
-    /// Records a heartbeat, and returns the length of the promise that this voter may make for it.
-    pub(super) fn permitted_promise_ms(&mut self, now: Mono, heartbeat: &QuorumHeartbeat) -> u64 {
-        let long = &mut self.long_leases;
+    pub(super) fn record_advertised_loss_timeout(
+        &mut self,
+        now: Mono,
+        heartbeat: &QuorumHeartbeat,
+    ) {
         if heartbeat.node != self.me {
-            long.advertised.record(now, heartbeat.word.loss_ms);
-        }
-        let is_long = heartbeat.wanted_ms > LONGEST_LEASE_MS;
-        long.is_requested_by.insert(heartbeat.node, is_long);
-        // A voter that has been down since this daemon started has agreed if the record says so.
-        let has_agreed = self.quorum.voter.limit_ms() > LONGEST_LEASE_MS;
-        let agrees = |id: &NodeId| long.is_requested_by.get(id).copied().unwrap_or(has_agreed);
-        match self.voters.iter().flatten().all(agrees) {
-            true => heartbeat.wanted_ms,
-            false => heartbeat.wanted_ms.min(LONGEST_LEASE_MS),
+            self.long_leases
+                .advertised
+                .record(now, heartbeat.word.loss_ms);
         }
     }
 

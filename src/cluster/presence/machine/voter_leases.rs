@@ -10,9 +10,6 @@ use crate::presence::types::{
     AdvertisedPolicy, LeaseRefusal, QuorumHeartbeat, ShortLease, VoterResponse,
 };
 
-/// Number of heartbeats without any response after which an incarnation is replaced.
-const MAX_IGNORED_HEARTBEATS: usize = 64;
-
 /// A node's state as lease holder, as voter and, while it leads, as leader.
 #[derive(Debug)]
 pub(super) struct QuorumLeaseState {
@@ -298,12 +295,6 @@ impl Machine {
         unleased_timeout_ms(self.timing.suspect_ms)
     }
 
-    /// Whether no voter has answered any of this incarnation's many heartbeats. A voter of an
-    /// earlier release ignores it for good if a heartbeat from before a restart overtakes it.
-    pub(super) fn is_ignored_by_voters(&self) -> bool {
-        self.quorum.answered.is_empty() && self.sent_heartbeats.len() >= MAX_IGNORED_HEARTBEATS
-    }
-
     /// Detects loss of contact with a majority. That indicates a network failure, after which the
     /// peers' heartbeats take a moment to resume.
     pub(super) fn check_majority_contact(&mut self, now: Mono) {
@@ -406,7 +397,8 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         let voter_config = self.quorum.newest_voter_config();
-        let (node, wanted_ms) = (heartbeat.node, self.permitted_promise_ms(now, &heartbeat));
+        let (node, wanted_ms) = (heartbeat.node, heartbeat.wanted_ms);
+        self.record_advertised_loss_timeout(now, &heartbeat);
         // If this node's own heartbeat is due soon, send it now. This synchronizes the nodes, so
         // they wake less often.
         if self.next_heartbeat_at.since(now) * 2 <= self.heartbeat_interval_ms(self.me) {
@@ -714,7 +706,7 @@ impl Machine {
     /// Processes this node's heartbeat as its own voter.
     fn process_own_heartbeat(&mut self, now: Mono, heartbeat: &QuorumHeartbeat) {
         let voter_configs = (heartbeat.roll, self.quorum.newest_voter_config());
-        let wanted_ms = self.permitted_promise_ms(now, heartbeat);
+        let wanted_ms = heartbeat.wanted_ms;
         self.quorum
             .records
             .record_requested_length(now, self.me, wanted_ms);

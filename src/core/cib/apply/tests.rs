@@ -356,8 +356,8 @@ fn commands_round_trip_through_serialization() {
         "status",
         element("<a b=\"&lt;&#xA;\"/>"),
     )]);
-    let bytes = postcard::to_vec(&command).unwrap();
-    assert_eq!(postcard::from_bytes::<Command>(&bytes).unwrap(), command);
+    let bytes = serde_json::to_vec(&command).unwrap();
+    assert_eq!(serde_json::from_slice::<Command>(&bytes).unwrap(), command);
 }
 
 #[test]
@@ -465,7 +465,7 @@ mod random {
             for command in &commands {
                 let applied = apply(&one, command);
                 check(&one, command, &applied)?;
-                let again = apply(&other, &postcard::from_bytes(&postcard::to_vec(command).unwrap()).unwrap());
+                let again = apply(&other, &serde_json::from_slice(&serde_json::to_vec(command).unwrap()).unwrap());
                 prop_assert_eq!(write::compact(applied.cib.root()), write::compact(again.cib.root()));
                 prop_assert_eq!(&applied.answer, &again.answer);
                 (one, other) = (applied.cib, again.cib);

@@ -44,9 +44,11 @@ fn silence_below_a_long_timeout_costs_nothing() {
 }
 
 #[test]
-fn leases_stay_standard_while_a_voter_ignores_the_timeout() {
-    let w = with_long_timeout(&[1, 3]);
-    assert!(w.nodes[2].snapshot(w.now).left_ms <= LONGEST_LEASE_MS);
+fn long_lease_is_awaited_by_voters_that_lack_the_timeout() {
+    let mut w = with_long_timeout(&[3]);
+    assert!(w.nodes[2].snapshot(w.now).left_ms > LONGEST_LEASE_MS);
+    w.isolate(3);
+    assert_3_expires_after_its_lease(&mut w);
 }
 
 #[test]

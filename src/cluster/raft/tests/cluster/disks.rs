@@ -3,7 +3,7 @@
 use super::*;
 use crate::files::add_checksum;
 use crate::raft::codec::{self, encode_format_header};
-use crate::raft::network::{Message, Reply, decode, encode, json_refusal};
+use crate::raft::network::{Message, Reply, decode, encode};
 use crate::raft::store::Write;
 use crate::raft::tests::open;
 use crate::raft::type_config::{Entry, Request};
@@ -163,7 +163,7 @@ async fn data_of_an_earlier_release_is_not_used_beside_a_peer_of_one() {
     let speaks = |level| encode(&Reply::SupportedLevel(Level(level)), &[]);
     for (reply, is_refused) in [
         (speaks(3), true),
-        (json_refusal(), true),
+        (b"\x02\0\0\0{}".to_vec(), true),
         (speaks(4), false),
     ] {
         let dir = TempDir::new().expect("a temporary directory");
@@ -174,7 +174,7 @@ async fn data_of_an_earlier_release_is_not_used_beside_a_peer_of_one() {
         Store::create(dir.path(), config.identity).expect("created");
         Store::import_state(dir.path(), &state).expect("written");
         match Raft::start(config, Arc::new(FixedReply(reply))).await {
-            Err(why) => assert!(is_refused && why.to_string().contains("ea75f568"), "{why}"),
+            Err(why) => assert!(is_refused && why.to_string().contains("0.3.0"), "{why}"),
             Ok(raft) => {
                 assert!(!is_refused);
                 let read = raft.barrier().await.expect("it leads");
