@@ -30,8 +30,8 @@ def addresses(program: str, words: list[str]) -> dict[str, str]:
     """Returns the results of benches/addresses/run.py for the program, unless the command names keepalived."""
     scenario, *options = words
     programs = [] if "keepalived" in options else [program]
-    command = [sys.executable, "-B", str(ROOT / "benches/addresses/run.py"), scenario, *programs, *options]
-    return dict(re.findall(r"^  (.+): (.+)$", subprocess.check_output(command, text=True), re.MULTILINE))
+    command = [sys.executable, "-Bm", "benches.addresses.run", scenario, *programs, *options]
+    return dict(re.findall(r"^  (.+): (.+)$", subprocess.check_output(command, text=True, cwd=ROOT), re.MULTILINE))
 
 
 def transpose(cells: Cells) -> Cells:

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from namespaces import ENVIRONMENT, IDLE, Namespaces, need
+from tests.support.namespaces import ENVIRONMENT, IDLE, Namespaces, need
 
 BOOT = """set -e; hostname $1; cd $2
 for d in /run /var/lib /etc/systole; do [ ! -d $d ] || mount -t tmpfs -o mode=755 tmpfs $d; done

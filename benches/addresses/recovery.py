@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from hosts import (
+from .hosts import (
     DAEMONS,
     Host,
     Measures,

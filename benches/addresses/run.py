@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures virtual addresses and the cost per resource, with hosts in namespaces and their data in /var/tmp.
 
 Each PROGRAM is a release build of Systole, or `keepalived`; they are measured in turn. Needs root.
@@ -21,8 +20,8 @@ import time
 from argparse import Namespace
 from pathlib import Path
 
-from client import Client
-from hosts import (
+from .client import Client
+from .hosts import (
     DAEMONS,
     Host,
     Measures,
@@ -34,7 +33,7 @@ from hosts import (
     ip,
     wait,
 )
-from recovery import busy, churn, notice
+from .recovery import busy, churn, notice
 
 EVERYTHING = f"^[^ ]*(systole|keepalived) |{DAEMONS}"
 # Reports the true power state, and fails to switch off a host that is on.
@@ -322,7 +321,7 @@ def main() -> int:
     args = parser.parse_args()
     args.pair |= args.program == "keepalived"
     if not args.program:
-        command = ["unshare", "--net", sys.executable, *sys.argv, "--program"]
+        command = ["unshare", "--net", sys.executable, *sys.orig_argv[1:], "--program"]
         return max(subprocess.call([*command, program]) for program in args.programs)
     with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
         directory = Path(name)

@@ -562,11 +562,11 @@ fn matches_keepalived() {
     {
         return;
     }
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/pair/differential.py");
     let mut python = std::process::Command::new("/usr/bin/python3");
     assert!(
         python
-            .args(["-B", script, crate::program(), "0", "2"])
+            .current_dir(systole_test_support::repository())
+            .args(["-Bm", "tests.pair.differential", crate::program(), "0", "2"])
             .status()
             .unwrap()
             .success()

@@ -1,4 +1,4 @@
-"""containers.py PACKAGES: the image under podman on three hosts, beside one that runs keepalived, as in the manual. Needs root."""
+"""containers PACKAGES: the image under podman on three hosts, beside one that runs keepalived, as in the manual. Needs root."""
 
 import re
 import shutil
@@ -6,8 +6,8 @@ import sys
 import time
 from pathlib import Path
 
-from hosts import HERE, SHARED, Host, enter
-from namespaces import need, sh, within
+from ..support.namespaces import need, sh, within
+from .hosts import HERE, SHARED, Host, enter
 
 ADDRESS = "192.0.2.100"
 GUIDE = (HERE.parent.parent / "docs/containers.md").read_text()

@@ -1,4 +1,4 @@
-"""databases.py DEBS [CASE[=ARGUMENT]...]: replicated PostgreSQL under a writing client, with default settings. Needs root.
+"""databases DEBS [CASE[=ARGUMENT]...]: replicated PostgreSQL under a writing client, with default settings. Needs root.
 
 `faults=ROUNDS:SEED` injects random faults. `times` prints the client's waits, also for Debian's Patroni.
 """
@@ -9,9 +9,9 @@ import sys
 import time
 from pathlib import Path
 
-from hosts import HERE, SHARED, Host, enter
-from namespaces import need, within
-from postgresql_hosts import (
+from ..support.namespaces import need, within
+from .hosts import HERE, SHARED, Host, enter
+from .postgresql_hosts import (
     ADDRESS,
     HOME,
     INSTALL,

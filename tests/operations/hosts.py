@@ -9,7 +9,7 @@ import threading
 import time
 from pathlib import Path
 
-from namespaces import ENVIRONMENT, Namespaces, need, sh, within
+from ..support.namespaces import ENVIRONMENT, Namespaces, need, sh, within
 
 HERE = Path(__file__).resolve().parent
 SHARED = Path("/mnt")
@@ -36,7 +36,7 @@ def enter(packages, names=("systole", "systole-pacemaker-tools")):
         environment = {**ENVIRONMENT, "HOSTS_CGROUP": group}
         unshare = ["setpriv", "--pdeathsig", "KILL", "unshare", "-mnpiu", "--kill-child", "--mount-proc"]
         try:
-            sys.exit(subprocess.call([*unshare, sys.executable, "-uB", *sys.argv], env=environment))
+            sys.exit(subprocess.call([*unshare, sys.executable, "-uB", *sys.orig_argv[1:]], env=environment))
         finally:
             within(10, lambda: not sh(f"find {group} -depth -type d -delete", check=False)[0])
     sh(f"""set -e; mount -t tmpfs tmpfs /mnt; cp {HERE}/power {HERE}/boot {HERE}/../support/systemd-host /mnt
@@ -123,7 +123,7 @@ class Cluster:
         return self.any.run(f"systole token {options}")[1].split()[-1]
 
     def await_online(self):
-        need("all nodes", lambda: f"Online: [ {' '.join(self.workers)} ]" in self.any.output("crm_mon -1"))
+        need("all nodes", lambda: f"Online: [ {' '.join(self.workers)} ]" in self.any.output("systole crm_mon -1"))
 
     def load(self, text, method="update"):
         (SHARED / "load.crm").write_text(text + "\n")

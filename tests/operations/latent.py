@@ -1,4 +1,4 @@
-"""latent.py PACKAGES FIRST END: follows each of the latent faults FIRST to END - 1 with a power cut of host1.
+"""latent PACKAGES [FIRST END]: follows each of the latent faults FIRST to END - 1 with a power cut of host1.
 
 Prints a JSON object for each. Fails if the status warned of a sound cluster, or did not name the cause of a failed
 failover beforehand. No command asks for a check: the periodic ones must find the fault.
@@ -9,8 +9,8 @@ import re
 import sys
 import time
 
-from hosts import NAMES, Cluster, enter
-from namespaces import need, sh, within
+from ..support.namespaces import need, sh, within
+from .hosts import NAMES, Cluster, enter
 
 PREPARATION = r"""cp /usr/bin/sleep /usr/bin/app; cp /usr/bin/sleep /usr/bin/worker; useradd app; touch /etc/app.env
 printf '[Service]\nType=exec\nUser=app\nEnvironmentFile=/etc/app.env\nExecStart=/usr/bin/app infinity\n' \
@@ -114,4 +114,4 @@ def play(number):
 
 if __name__ == "__main__":
     enter(sys.argv[1])
-    sys.exit(bool(sum(map(play, range(int(sys.argv[2]), int(sys.argv[3]))))))
+    sys.exit(bool(sum(map(play, range(*map(int, sys.argv[2:] or [len(FAULTS)]))))))

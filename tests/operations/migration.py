@@ -1,12 +1,12 @@
-"""migration.py DEBS [CASE...]: migrates clusters of Debian's Pacemaker, cuts a node's power, and migrates back. Needs root."""
+"""migration DEBS [CASE...]: migrates clusters of Debian's Pacemaker, cuts a node's power, and migrates back. Needs root."""
 
 import sys
 import threading
 import time
 from pathlib import Path
 
-from hosts import NAMES, SHARED, SSH, Host, enter, take_lines
-from namespaces import need, sh
+from ..support.namespaces import need, sh
+from .hosts import NAMES, SHARED, SSH, Host, enter, take_lines
 
 VIP = "192.0.2.100"
 MIGRATE = "systole migrate --yes"

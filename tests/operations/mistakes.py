@@ -1,4 +1,4 @@
-"""mistakes.py PACKAGES FIRST END: applies generated mistakes in the example configurations to a live cluster.
+"""mistakes PACKAGES [FIRST END]: applies generated mistakes in the example configurations to a live cluster.
 
 Prints a JSON object for each of the seeds FIRST to END - 1. Fails if a mistake was not contained.
 """
@@ -10,8 +10,8 @@ import shlex
 import sys
 import xml.etree.ElementTree as ET
 
-from hosts import HERE, SHARED, Cluster, enter, take_lines
-from namespaces import need, sh, within
+from ..support.namespaces import need, sh, within
+from .hosts import HERE, SHARED, Cluster, enter, take_lines
 
 PREPARATION = r"""mkdir -p /srv/postgres; sed -i 's/^worker_processes.*//' /etc/nginx/nginx.conf
 printf '[Service]\nExecStart=sleep infinity\nExecStopPost=sh -c "echo %%H >>/mnt/stopped"\n' \
@@ -205,7 +205,7 @@ def main():
     enter(sys.argv[1])
     sh(DATABASE)
     example, violations = None, 0
-    for seed in range(int(sys.argv[2]), int(sys.argv[3])):
+    for seed in range(*map(int, sys.argv[2:] or [len(EXAMPLES) * SEEDS_PER_EXAMPLE])):
         number = seed // SEEDS_PER_EXAMPLE % len(EXAMPLES)
         if example and not (example.number == number and example.restore()):
             example.cluster.destroy()

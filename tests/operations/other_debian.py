@@ -1,12 +1,12 @@
-"""other_debian.py DEBS ROOT: installs, uses and removes the packages on another Debian, with its systemd and keepalived. Needs root."""
+"""other_debian DEBS ROOT: installs, uses and removes the packages on another Debian, with its systemd and keepalived. Needs root."""
 
 import shutil
 import sys
 import urllib.request
 from pathlib import Path
 
-from hosts import SHARED, Cluster, Host, enter
-from namespaces import need
+from ..support.namespaces import need
+from .hosts import SHARED, Cluster, Host, enter
 
 ADDRESS = "192.0.2.100"
 INSTALL = "rm -f /usr/sbin/policy-rc.d; DEBIAN_FRONTEND=noninteractive apt-get install -y /mnt/debs/systole_*.deb /mnt/debs/systole-{}_*.deb"

@@ -8,8 +8,9 @@ import time
 from pathlib import Path
 
 import psycopg2
-from hosts import Cluster, Host
-from namespaces import need, sh
+
+from ..support.namespaces import need, sh
+from .hosts import Cluster, Host
 
 ADDRESS = "192.0.2.100"
 HOME = "var/lib/postgresql/db-server"

@@ -1,4 +1,4 @@
-"""routed.py DEBS [NODES:ROUTER[:ipmi]...]: addresses that BIRD or FRR announce from three subnets, configured as in the manual. Needs root."""
+"""routed DEBS [NODES:ROUTER[:ipmi]...]: addresses that BIRD or FRR announce from three subnets, configured as in the manual. Needs root."""
 
 import re
 import socket
@@ -7,8 +7,8 @@ import threading
 import time
 from pathlib import Path
 
-from hosts import HERE, Cluster, Host, enter
-from namespaces import need, sh, within
+from ..support.namespaces import need, sh, within
+from .hosts import HERE, Cluster, Host, enter
 
 ADDRESSES = {"vip": "198.51.100.1", "vip6": "2001:db8:100::1"}
 GUIDE = (HERE.parent.parent / "docs/routed-addresses.md").read_text()

@@ -1,4 +1,4 @@
-"""services.py DEBS [--pacemaker] [CASE...]: breaks nginx and an application under a client, with default settings. Needs root.
+"""services DEBS [--pacemaker] [CASE...]: breaks nginx and an application under a client, with default settings. Needs root.
 
 Prints how long the client has waited. With --pacemaker, the same runs on Debian's Pacemaker, and nothing is asserted.
 """
@@ -11,9 +11,9 @@ import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
-import migration
-from hosts import HERE, SHARED, Cluster, enter
-from namespaces import need, sh, within
+from ..support.namespaces import need, sh, within
+from . import migration
+from .hosts import HERE, SHARED, Cluster, enter
 
 PREPARATION = r"""cp /mnt/shop /usr/local/bin; mkdir -p /srv/shop
 printf '[Service]\nExecStart=/usr/local/bin/shop\nTimeoutSec=10\n' >/etc/systemd/system/shop.service

@@ -1,10 +1,10 @@
-"""shells.py DEBS: runs a cluster's life cycle through pcs with pcsd and crmsh with SSH, and checks each effect. Needs root."""
+"""shells DEBS: runs a cluster's life cycle through pcs with pcsd and crmsh with SSH, and checks each effect. Needs root."""
 
 import sys
 from pathlib import Path
 
-from hosts import NAMES, SSH, Cluster, enter, take_lines
-from namespaces import need
+from ..support.namespaces import need
+from .hosts import NAMES, SSH, Cluster, enter, take_lines
 
 PREPARATION = f"""{SSH}
 rm -f /etc/init.d/corosync /etc/init.d/pacemaker; mkdir /etc/corosync/uidgid.d

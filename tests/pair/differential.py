@@ -1,4 +1,4 @@
-"""differential.py SYSTOLE FIRST END [JOBS]: runs generated configurations beside keepalived.
+"""differential SYSTOLE FIRST END [JOBS]: runs generated configurations beside keepalived.
 
 Each seed gives a file and eight faults or edits. After each step, both must reach the same addresses, routes and rules, and
 must have told their scripts the same last state. Steps in which they got there by other calls are counted. With every third
@@ -12,8 +12,8 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from namespaces import within
-from network import Network
+from ..support.namespaces import within
+from .network import Network
 
 KEEPALIVED = os.environ.get("KEEPALIVED", "keepalived")
 # keepalived 2.3.3 disables a script whose path has a symbolic link, such as /bin.

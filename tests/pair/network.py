@@ -5,7 +5,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from namespaces import ENVIRONMENT, IDLE, Namespaces
+from ..support.namespaces import ENVIRONMENT, IDLE, Namespaces
 
 BOOT = """set -e; hostname $0; cd $1; mount -t tmpfs -o mode=755 tmpfs /run; mkdir /run/t; mount -c --bind . /run/t
 for it in /tmp /var/lib; do mount -t tmpfs tmpfs $it; done; [ ! -S /dev/log ] || mount --bind /dev/null /dev/log

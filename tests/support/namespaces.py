@@ -1,4 +1,4 @@
-"""Hosts in namespaces, for the tests and benchmarks that are written in Python. Their directories link to this file."""
+"""Hosts in namespaces, for the tests and benchmarks that are written in Python."""
 
 import os
 import signal
