@@ -85,11 +85,16 @@ impl World {
         }
     }
 
-    /// A node has appended a membership entry. If it leads, it may reach only some of the others
-    /// before it loses power.
+    /// A node has appended a membership entry. If it leads, it may reach the others late, or only
+    /// some of them before it loses power.
     pub(super) fn on_membership_entry(&mut self, n: usize) {
         let all_up = self.surviving_members().all(|node| node.up);
         let is_leader = self.nodes[n].view.leadership.mine;
+        if self.scenario.profile == Profile::Removal && is_leader && self.faults.is_busy(self.now) {
+            let (others, ms) = (self.other_nodes(n).into_iter(), self.random_below(600));
+            self.count_fault("network: cut during a change of voters", n);
+            self.cut_links(others.map(|m| (n, m)).collect(), ms);
+        }
         if self.is_in_burst(FaultMix::Voters) && is_leader && all_up && self.one_in(3) {
             let mut others = self.other_nodes(n);
             others.retain(|_| self.random.one_in(2));
@@ -305,16 +310,6 @@ impl World {
             Some(OngoingFault::Failures) => faults.failing_agents = false,
             Some(OngoingFault::Device) => faults.device = FenceDeviceBehavior::Works,
             Some(OngoingFault::SharedDisk(n)) => release(&mut faults.without_shared_disk, n),
-        }
-    }
-
-    /// Loses and delays messages for a few seconds, as if the nodes were busy.
-    pub(super) fn impair_network(&mut self) {
-        const DURATION_MS: u64 = 2_000;
-        (self.faults.from, self.faults.to) = (self.now, self.now + DURATION_MS);
-        for fault in [Fault::Loss, Fault::Delay] {
-            let class = self.inject_fault(fault, 0, DURATION_MS);
-            self.count_fault(class, 0);
         }
     }
 

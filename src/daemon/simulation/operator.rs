@@ -25,6 +25,8 @@ use crate::{coordinator, executor};
 
 /// Interval between cleanups after a burst in which an agent failed.
 const CLEANUP_INTERVAL_MS: u64 = 10_000;
+/// How long after a removal the changes of voters are disturbed.
+const SHRINK_FAULTS_MS: u64 = 6_000;
 
 impl World {
     pub(super) fn start_operator(&mut self) {
@@ -302,7 +304,7 @@ impl World {
             return;
         }
         self.operator.has_changed_voters = true;
-        self.impair_network();
+        (self.faults.from, self.faults.to) = (self.now, self.now + SHRINK_FAULTS_MS);
         self.spawn(n, |raft| async move {
             if raft.local().members.contains_key(&id) {
                 remove_member(&raft, id).await?;

@@ -228,7 +228,7 @@ fn previews_are_what_the_cluster_then_does() {
 }
 
 #[test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 fn previews_are_true_for_200_pairs() {
     compare_pairs(200);
 }
