@@ -10,15 +10,12 @@
     reason = "the bench starts the program as agents do, and says how long it took"
 )]
 
-#[path = "../tests/support/loopback.rs"]
-mod loopback;
-#[path = "../tests/support/wait.rs"]
-mod wait;
-
 use std::process::Stdio;
 use std::time::Instant;
 
 use loopback::{Cluster, Launcher};
+
+use systole_test_support::{loopback, wait};
 
 /// Commands, each with its number of runs. `crm_error`, which does not contact the daemon, shows the
 /// cost of starting the program. `RUN` is replaced by the number of the run.

@@ -22,10 +22,7 @@ use systole_host::clock::boot_us;
 
 use loopback::Cluster;
 
-#[path = "../tests/support/loopback.rs"]
-mod loopback;
-#[path = "../tests/support/wait.rs"]
-mod wait;
+use systole_test_support::{loopback, wait};
 
 fn main() {
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -225,7 +222,15 @@ fn start_cluster(folder: tempfile::TempDir) -> Cluster {
     cluster
 }
 
-impl Cluster {
+/// What the benchmark does with a cluster.
+trait Writes {
+    fn socket(&self, n: usize) -> PathBuf;
+    async fn leader(&self) -> usize;
+    /// Returns the proportional set size (PSS) of each daemon.
+    fn memory(&self) -> String;
+}
+
+impl Writes for Cluster {
     fn socket(&self, n: usize) -> PathBuf {
         self.home(n).join("systole.sock")
     }
@@ -240,7 +245,6 @@ impl Cluster {
         }
     }
 
-    /// Returns the proportional set size (PSS) of each daemon.
     fn memory(&self) -> String {
         let mut all = Vec::new();
         for (n, daemon) in (1..).zip(&self.daemons) {

@@ -35,5 +35,4 @@ pub mod terminal;
 pub mod waiting;
 
 #[cfg(test)]
-#[path = "../../tests/support/fixtures.rs"]
-mod fixtures;
+use systole_test_support::fixtures;

@@ -19,5 +19,4 @@ pub mod policy;
 pub mod simulate;
 
 #[cfg(test)]
-#[path = "../../tests/support/fixtures.rs"]
-mod fixtures;
+use systole_test_support::fixtures;

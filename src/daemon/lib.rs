@@ -67,9 +67,6 @@ mod supervisor;
 mod systemd_unit;
 mod token;
 mod voter_selection;
-#[cfg(test)]
-#[path = "../../tests/support/wait.rs"]
-mod wait;
 mod web_token;
 
 #[doc(hidden)]
@@ -92,3 +89,6 @@ pub use settings::{CheckSettingsArgs, check_settings};
 pub use start::{Options, run};
 pub use stop::{StopArgs, stop};
 pub use token::{TokenArgs, token};
+
+#[cfg(test)]
+use systole_test_support::wait;

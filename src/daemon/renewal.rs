@@ -152,5 +152,4 @@ pub(super) fn certificate_announcement(
 }
 
 #[cfg(test)]
-#[path = "renewal/tests.rs"]
 mod tests;

@@ -1,5 +1,6 @@
 //! `systole check-settings`, and the daemon's knowledge of mistakes in its settings files.
 
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Mutex;

@@ -40,5 +40,4 @@ pub mod health_check;
 pub mod kernel_events;
 
 #[cfg(test)]
-#[path = "../../tests/support/fixtures.rs"]
-mod fixtures;
+use systole_test_support::fixtures;

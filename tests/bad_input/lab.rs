@@ -100,40 +100,51 @@ pub(crate) fn start_node(top: &Path, cluster: &'static str) -> Node {
     Node::launch(launcher, |settings| settings)
 }
 
-impl Node {
-    pub(crate) fn command(&self, words: &[&str]) -> Command {
+/// Commands and assertions on a node.
+pub(crate) trait NodeChecks {
+    fn command(&self, words: &[&str]) -> Command;
+    fn tool(&self, words: &[&str]) -> Ran;
+    fn cib(&self) -> Element;
+    fn version(&self) -> [String; 3];
+    fn settle(&self);
+    /// Returns an operation's result from the status section.
+    fn result(&self, operation: &str) -> Option<Element>;
+    /// Asserts that each command is rejected and that the CIB is unchanged.
+    fn refuse(&self, cases: &[(&[&str], i32, &[&str])]);
+}
+
+impl NodeChecks for Node {
+    fn command(&self, words: &[&str]) -> Command {
         self.launcher.command(&self.home(), words)
     }
 
-    pub(crate) fn tool(&self, words: &[&str]) -> Ran {
+    fn tool(&self, words: &[&str]) -> Ran {
         ran(&mut self.command(words))
     }
 
-    pub(crate) fn cib(&self) -> Element {
+    fn cib(&self) -> Element {
         let text = self.tool(&["cibadmin", "-Q"]).fine().out;
         systole::xml::parse(text, &Limits::CIB).expect("a CIB")
     }
 
-    pub(crate) fn version(&self) -> [String; 3] {
+    fn version(&self) -> [String; 3] {
         let cib = self.cib();
         ["admin_epoch", "epoch", "num_updates"].map(|name| cib.get(name).unwrap_or("").to_owned())
     }
 
-    pub(crate) fn settle(&self) {
+    fn settle(&self) {
         self.tool(&["crm", "cluster", "wait", "120"]).fine();
     }
 
-    /// Returns an operation's result from the status section.
-    pub(crate) fn result(&self, operation: &str) -> Option<Element> {
+    fn result(&self, operation: &str) -> Option<Element> {
         let cib = self.cib();
         let mut all = cib.child("status")?.descendants();
         all.find(|e| e.is("lrm_rsc_op") && e.id() == Some(operation))
             .cloned()
     }
 
-    /// Asserts that each command is rejected and that the CIB is unchanged.
     #[track_caller]
-    pub(crate) fn refuse(&self, cases: &[(&[&str], i32, &[&str])]) {
+    fn refuse(&self, cases: &[(&[&str], i32, &[&str])]) {
         self.settle();
         let before = self.version();
         for (words, exit, said) in cases {

@@ -26,22 +26,18 @@ use systole::xml::{Element, Limits};
 mod access;
 mod agents;
 mod documents;
-#[path = "../support/fixtures.rs"]
-mod fixtures;
 mod lab;
-#[path = "../support/loopback.rs"]
-mod loopback;
 mod usage;
-#[path = "../support/wait.rs"]
-mod wait;
 
 use access::*;
 use agents::*;
 use documents::*;
 use lab::*;
-use loopback::{Launcher, Node, SYSTOLE, free_address, set_mode};
+use loopback::{Launcher, Node, free_address, set_mode};
 use usage::*;
 use wait::{TIMEOUT, until};
+
+use systole_test_support::{fixtures, loopback, wait};
 
 const TRIALS: [(&str, fn(&Lab)); 17] = [
     ("help", help),
@@ -62,6 +58,8 @@ const TRIALS: [(&str, fn(&Lab)); 17] = [
     ("large_document", large_document),
     ("misbehaving_agents", misbehaving_agents),
 ];
+
+const SYSTOLE: &str = env!("CARGO_BIN_EXE_systole");
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();

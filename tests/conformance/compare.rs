@@ -9,7 +9,7 @@ use systole_core::xml::{Element, Limits, read};
 
 /// A level at which a case is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Level {
+pub enum Level {
     /// The text output of a simulated run.
     Summary,
     /// Placement scores.
@@ -21,7 +21,7 @@ pub(crate) enum Level {
 }
 
 /// All comparison levels.
-pub(crate) const LEVELS: [Level; 4] = [
+pub const LEVELS: [Level; 4] = [
     Level::Summary,
     Level::Scores,
     Level::Graph,
@@ -30,7 +30,7 @@ pub(crate) const LEVELS: [Level; 4] = [
 
 impl Level {
     /// Returns the level with this name.
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    pub fn named(name: &str) -> Option<Self> {
         LEVELS.into_iter().find(|level| level.to_string() == name)
     }
 }
@@ -48,13 +48,13 @@ impl fmt::Display for Level {
 
 /// A mismatch between the recorded output and ours.
 #[derive(Debug, Clone)]
-pub(crate) struct Difference {
+pub struct Difference {
     /// The recorded output.
-    pub(crate) want: Vec<String>,
+    pub want: Vec<String>,
     /// Our output.
-    pub(crate) got: Vec<String>,
+    pub got: Vec<String>,
     /// Our standard error.
-    pub(crate) errors: String,
+    pub errors: String,
 }
 
 impl fmt::Display for Difference {
@@ -98,7 +98,7 @@ fn diff(want: &[String], got: &[String]) -> Vec<String> {
 }
 
 /// Returns the non-blank lines with all white space removed.
-pub(crate) fn squeeze(text: &str) -> Vec<String> {
+pub fn squeeze(text: &str) -> Vec<String> {
     text.lines()
         .map(|line| {
             line.chars()
@@ -110,7 +110,7 @@ pub(crate) fn squeeze(text: &str) -> Vec<String> {
 }
 
 /// Returns the score lines as a multiset, without the name of the step that printed them.
-pub(crate) fn score_lines(text: &str) -> Vec<String> {
+pub fn score_lines(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = text
         .lines()
         .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
@@ -130,7 +130,7 @@ pub(crate) fn score_lines(text: &str) -> Vec<String> {
 }
 
 /// Returns one row per synapse, with action numbers replaced by action descriptions.
-pub(crate) fn graph_rows(text: &str, with_attributes: bool) -> Vec<String> {
+pub fn graph_rows(text: &str, with_attributes: bool) -> Vec<String> {
     let root = match read::parse(text, &Limits::default()) {
         Ok(root) => root,
         Err(error) => return vec![format!("no graph: {error}")],

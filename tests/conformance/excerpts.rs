@@ -9,7 +9,7 @@ use systole_core::xml::Element;
 const SAMPLE: usize = 6;
 
 /// Compares the nodes, and a sample of the resources.
-pub(crate) fn read_alike(root: &Element) -> Result<(), String> {
+pub fn read_alike(root: &Element) -> Result<(), String> {
     let whole = facts_of(&Cib::new(root.clone()));
     let ids = (whole.rscs.iter()).flat_map(|it| [it.id.as_str(), it.xml_id.as_str()]);
     let step = (2 * whole.rscs.len() / SAMPLE) | 1;

@@ -14,10 +14,6 @@
 //! SYSTOLE_DIFFS=DIR cargo test --test conformance      write the diffs to DIR/CASE.LEVEL
 //! ```
 
-mod compare;
-mod excerpts;
-#[path = "../support/fixtures.rs"]
-mod fixtures;
 mod gaps;
 mod incremental;
 
@@ -32,6 +28,9 @@ use compare::{Difference, LEVELS, Level};
 use libtest_mimic::{Arguments, Failed, Trial};
 use systole_core::graph;
 use systole_core::xml::{self, Limits};
+
+use systole_conformance::{compare, excerpts};
+use systole_test_support::fixtures;
 
 /// A recorded case.
 #[derive(Clone, serde::Deserialize)]

@@ -15,24 +15,12 @@
     reason = "a test program of its own: it prints, and asks another program"
 )]
 
-#[path = "../conformance/compare.rs"]
-#[allow(
-    dead_code,
-    reason = "shared with the recorded cases, which use all of it"
-)]
-mod compare;
-
 mod checks;
 mod config;
 mod constraints;
-#[path = "../conformance/excerpts.rs"]
-mod excerpts;
-#[path = "../support/fixtures.rs"]
-mod fixtures;
 mod generate;
 mod oracle;
 mod ordering_cycles;
-mod rng;
 mod shrink;
 mod status;
 
@@ -48,6 +36,9 @@ use systole_core::xml::{Element, write};
 
 use checks::Problem;
 use config::Flavour;
+
+use systole_conformance::{compare, excerpts};
+use systole_test_support::{fixtures, rng};
 
 /// Time limit for all checks of one CIB, including repeated and follow-up runs, even on a busy
 /// machine.

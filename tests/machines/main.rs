@@ -24,23 +24,17 @@ use libtest_mimic::{Arguments, Trial};
 mod balance;
 mod cluster;
 mod fencing;
-#[path = "../support/fixtures.rs"]
-mod fixtures;
-#[path = "../netns/clients/stacks/guide.rs"]
-mod guide;
 mod lab;
 mod long;
 mod migration;
 mod pair;
-#[path = "../suite/released.rs"]
-mod released;
 mod repository;
 mod short;
 mod stacks;
-#[path = "../support/wait.rs"]
-mod wait;
 
 use cluster::Cluster;
+
+use systole_test_support::{fixtures, guide, released, wait};
 
 /// A test, which receives a healthy cluster and must leave it healthy.
 type Test = (&'static str, fn(&Cluster));

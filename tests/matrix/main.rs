@@ -32,6 +32,7 @@ use std::{env, fs, io};
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use systole_lab::namespaces::{NamespaceSide, enter_namespaces};
+use systole_test_support::fixtures;
 use tempfile::TempDir;
 
 use cell::Cell;
@@ -39,8 +40,6 @@ use hosts::{Hosts, run_here};
 
 mod cell;
 mod faults;
-#[path = "../support/fixtures.rs"]
-mod fixtures;
 mod hosts;
 mod known;
 #[path = "../../src/lab/chaos/ledger.rs"]

@@ -1,5 +1,5 @@
 //! End-to-end tests with real daemons, agents, clients and network traffic, on hosts made of network
-//! namespaces. `cargo test` runs those in [`SMOKE`], and `.ci/scenarios` runs all. `runner`
+//! namespaces. `cargo test` runs those in [`SMOKE`], and `.ci/namespaces` runs all. `runner`
 //! describes how to select others.
 
 #![allow(
@@ -30,8 +30,6 @@ mod disks;
 mod drain;
 mod failed_stops;
 mod failure_handling;
-#[path = "../support/fixtures.rs"]
-mod fixtures;
 mod gate;
 mod health_checks;
 mod impairment;
@@ -50,8 +48,6 @@ mod pair_process;
 mod paths;
 mod readiness;
 mod recovery;
-#[path = "../suite/released.rs"]
-mod released;
 mod remote;
 mod remote_chaos;
 mod report;
@@ -68,10 +64,10 @@ mod vip;
 mod voters;
 mod vrrp;
 mod vrrp_sync_groups;
-#[path = "../support/wait.rs"]
-mod wait;
 mod web;
 mod writer;
+
+use systole_test_support::{fixtures, released, wait};
 
 /// A scenario's name and its function, which panics on failure.
 type Scenario = (&'static str, fn());

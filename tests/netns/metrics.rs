@@ -8,8 +8,7 @@ use systole_host::clock::boot_us;
 
 use crate::cluster::{Stage, on_stage_of};
 
-#[path = "../suite/metrics/lines.rs"]
-mod lines;
+use systole_test_support::metric_lines;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
     "metrics::outage_metric_matches_the_client",
@@ -97,7 +96,7 @@ fn as_the_exporter_says(stage: &Stage<'_>, host: &str) {
     let same = || {
         let theirs = page(stage, host, 9665);
         std::thread::sleep(Duration::from_millis(1_050));
-        let now = lines::missing_in(&page(stage, host, 9664), &theirs);
+        let now = metric_lines::missing_in(&page(stage, host, 9664), &theirs);
         let same = now.0 > 40 && now.1.is_empty();
         *told.borrow_mut() = now;
         same

@@ -47,11 +47,11 @@ pub(crate) fn program() -> &'static str {
 /// What runs a scenario.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tier {
-    /// `cargo test` and `.ci/scenarios`.
+    /// `cargo test` and `.ci/namespaces`.
     Smoke,
-    /// `.ci/scenarios`.
+    /// `.ci/namespaces`.
     Scenarios,
-    /// `.ci/stacks`.
+    /// `.ci/namespaces`, but none of its samples: the gate does not install its packages.
     Stacks,
     /// A person who sets this variable. The scenario is a tool, and asserts nothing.
     Manual(&'static str),
@@ -146,10 +146,9 @@ impl Selection {
                 .is_none()
                 .then(|| format!("runs only with {variable}")),
             (_, Self::Filtered) | (Tier::Smoke, Self::Smoke) => None,
-            (Tier::Stacks, _) => Some(".ci/stacks runs it".to_owned()),
             (_, Self::All) => None,
             (_, Self::Sample(names)) if names.contains(&test.name) => None,
-            (_, Self::Smoke | Self::Sample(_)) => Some(".ci/scenarios runs it".to_owned()),
+            (_, Self::Smoke | Self::Sample(_)) => Some(".ci/namespaces runs it".to_owned()),
         }
     }
 }

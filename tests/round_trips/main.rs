@@ -10,8 +10,6 @@
 //! fails the run, and so does a listed case that passes.
 
 mod crmsh;
-#[path = "../support/fixtures.rs"]
-mod fixtures;
 mod guides;
 
 use std::collections::BTreeMap;
@@ -23,6 +21,8 @@ use crmsh::{Crmsh, Job};
 use libtest_mimic::{Arguments, Trial};
 use systole::language;
 use systole::xml::{self, Element, Limits};
+
+use systole_test_support::fixtures;
 
 /// Both directions.
 const DIRECTIONS: [&str; 2] = ["from-crmsh", "to-crmsh"];

@@ -136,7 +136,7 @@ fn two_nodes_keep_a_leader_after_the_third_is_removed() {
 }
 
 #[test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 fn common_takeover_bugs_are_found() {
     for bug in [
         Bug::SuspectIsLost,
@@ -182,7 +182,7 @@ fn different_seeds_give_different_runs() {
 
 /// No scenario is written for these runs: each seed generates its cluster and its faults.
 #[test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 fn generated_runs_find_each_seeded_bug_in_takeover() {
     let most = number("SYSTOLE_SIM_BUG_SEEDS", 300);
     let mut missed = Vec::new();
@@ -202,7 +202,7 @@ fn generated_runs_find_each_seeded_bug_in_takeover() {
 }
 
 #[test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 fn each_seeded_bug_is_found() {
     let most = number("SYSTOLE_SIM_BUG_SEEDS", 64);
     let (mut table, mut missed, mut count) = (String::new(), Vec::new(), 0);

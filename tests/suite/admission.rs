@@ -132,7 +132,7 @@ fn a_write_whose_result_cannot_be_read_back_is_rejected() {
         (["-M", "--scope=status", "-X", &wide], "attributes"),
     ] {
         let live = node.run(&[&["cibadmin"][..], &args].concat());
-        let mut on_file = std::process::Command::new(crate::loopback::SYSTOLE);
+        let mut on_file = std::process::Command::new(crate::SYSTOLE);
         let on_file = on_file.arg("cibadmin").args(args).env("CIB_file", &file);
         for output in [live, on_file.output().expect("the program starts")] {
             let text = String::from_utf8_lossy(&output.stderr);

@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use crate::loopback::SYSTOLE;
+use crate::SYSTOLE;
 
 /// Runs a shell command with 2 GiB of data and 30 s of CPU time, in a directory with an empty CIB.
 /// Returns its exit status and output.

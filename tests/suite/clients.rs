@@ -11,7 +11,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use crate::loopback::SYSTOLE;
+use crate::SYSTOLE;
 
 const CIB: &str = r#"<cib validate-with="pacemaker-3.9" crm_feature_set="3.16.1" admin_epoch="0" epoch="5" num_updates="0">
 <configuration><crm_config/><nodes/><resources><primitive id="a" class="ocf" provider="systole" type="Dummy"/></resources>

@@ -8,7 +8,8 @@
 
 use std::process::{Command, Output};
 
-use crate::loopback::{Node, SYSTOLE};
+use crate::SYSTOLE;
+use crate::loopback::Node;
 
 /// Returns a CIB in an old schema. Its `admin_epoch` grows with `number`, the index of the entry
 /// point, so that it replaces earlier CIBs. `operation` holds the monitor's attributes.

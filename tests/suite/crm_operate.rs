@@ -8,11 +8,23 @@
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 
-use crate::loopback::{self, Node, SYSTOLE};
+use crate::SYSTOLE;
+use crate::loopback::{self, Node};
 use crate::wait::until;
 
-impl Node {
+/// What these tests do to a node.
+trait Operate {
     /// Kills the daemon, simulating a machine crash.
+    fn kill(&mut self);
+    /// Stops the daemon gracefully if it is still running, and starts it again.
+    fn restart(&mut self);
+    /// Starts a command that prompts for confirmation.
+    fn ask(&self, line: &str) -> Asked;
+    /// Runs a command, answers its prompt, and returns its exit code and output.
+    fn answered(&self, line: &str, answer: &str) -> (i32, String);
+}
+
+impl Operate for Node {
     fn kill(&mut self) {
         self.daemon.kill().expect("the signal is sent");
         self.daemon
@@ -20,7 +32,6 @@ impl Node {
             .expect("waiting for the process succeeds");
     }
 
-    /// Stops the daemon gracefully if it is still running, and starts it again.
     fn restart(&mut self) {
         if self.daemon.try_wait().expect("a child").is_none() {
             let pid = rustix::process::Pid::from_child(&self.daemon);
@@ -34,7 +45,6 @@ impl Node {
         self.wait_until_ready();
     }
 
-    /// Starts a command that prompts for confirmation.
     fn ask(&self, line: &str) -> Asked {
         let child = Command::new(SYSTOLE)
             .args(line.split(' '))
@@ -49,7 +59,6 @@ impl Node {
         Asked { child, said }
     }
 
-    /// Runs a command, answers its prompt, and returns its exit code and output.
     fn answered(&self, line: &str, answer: &str) -> (i32, String) {
         let mut asked = self.ask(line);
         asked.wait_for("Apply this change?");

@@ -11,7 +11,8 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::loopback::{Node, SYSTOLE, spawn};
+use crate::SYSTOLE;
+use crate::loopback::{Node, spawn};
 use crate::wait::until;
 
 fn kill(node: &mut Node) {

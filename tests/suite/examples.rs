@@ -15,7 +15,7 @@ use std::process::{Command, Output};
 
 use systole::xml::{self, Element, Limits, write};
 
-use crate::loopback::SYSTOLE;
+use crate::SYSTOLE;
 
 /// Text that identifies the message about an agent that is not installed.
 const NO_AGENT: &str = "there is no agent ";

@@ -5,8 +5,9 @@
 
 use std::time::{Duration, Instant};
 
+use crate::SYSTOLE;
 use crate::fencing_live::HOOK;
-use crate::loopback::{Cluster, Node, SYSTOLE, free_addresses};
+use crate::loopback::{Cluster, Node, free_addresses};
 use crate::terminal::{Person, is_there};
 use crate::wait::until;
 

@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::loopback::{self, Node, SYSTOLE};
+use crate::SYSTOLE;
+use crate::loopback::{self, Node};
 use crate::released::unpack_last_release;
 use crate::wait::until;
 

@@ -1,13 +1,6 @@
 //! End-to-end tests of user-facing behaviour, run against the binary. They share one test program,
 //! because each additional one would have to link the whole library.
 
-#[path = "../support/fixtures.rs"]
-mod fixtures;
-#[path = "../support/loopback.rs"]
-mod loopback;
-#[path = "../support/wait.rs"]
-mod wait;
-
 mod admission;
 mod agents;
 mod attributes_live;
@@ -39,7 +32,6 @@ mod ocf_tester;
 mod package_scripts;
 mod permissions;
 mod proto;
-mod released;
 mod rest_api;
 mod roles;
 mod rules;
@@ -48,6 +40,7 @@ mod sample_inputs;
 mod schemas;
 mod terminal;
 mod tidy;
+mod tiers;
 mod tool_reads;
 mod two_node_live;
 mod upgrade;
@@ -55,3 +48,7 @@ mod watch;
 mod web_ui;
 
 mod reference;
+
+use systole_test_support::{fixtures, loopback, released, wait};
+
+const SYSTOLE: &str = env!("CARGO_BIN_EXE_systole");

@@ -14,12 +14,11 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::loopback::{Node, SYSTOLE, free_address};
+use crate::SYSTOLE;
+use crate::loopback::{Node, free_address};
 use crate::wait::until;
 
-mod lines;
-
-use lines::missing_in;
+use systole_test_support::metric_lines::missing_in;
 
 /// A child process that is killed on drop.
 pub(crate) struct Running(Child);

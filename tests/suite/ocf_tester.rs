@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::loopback::SYSTOLE;
+use crate::SYSTOLE;
 
 const TESTER: &str = "/usr/sbin/ocf-tester";
 

@@ -11,7 +11,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use crate::loopback::{Node, SYSTOLE, free_address};
+use crate::SYSTOLE;
+use crate::loopback::{Node, free_address};
 
 /// The user `nobody`, whose group is configured as the test node's admin group.
 const NOBODY: u32 = 65534;

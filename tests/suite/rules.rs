@@ -29,8 +29,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Mutex;
 
+use crate::SYSTOLE;
 use crate::doc_links::{files_below, rules_in};
-use crate::loopback::SYSTOLE;
 
 /// Shell functions that cases can use in addition to the tools.
 const WORDS: &str = r#"

@@ -16,7 +16,8 @@ use std::{
     time::Duration,
 };
 
-use crate::loopback::{Node, SYSTOLE as PROGRAM};
+use crate::SYSTOLE as PROGRAM;
+use crate::loopback::Node;
 use crate::wait::{TIMEOUT, within};
 
 const CIB: &str = r#"<cib crm_feature_set="3.19.0" validate-with="pacemaker-4.0" admin_epoch="0" epoch="1" num_updates="0">

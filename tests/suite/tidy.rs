@@ -455,8 +455,8 @@ fn sources_have_no_todo_markers() {
     let mut complaints = Vec::new();
     for source in sources() {
         for (number, line) in source.text.lines().enumerate() {
-            // These tests run in the exploration tier.
-            if line == r#"#[ignore = "takes minutes: .ci/explore"]"# {
+            // These tests run in the simulation tier.
+            if line == r#"#[ignore = "takes minutes: .ci/simulation"]"# {
                 continue;
             }
             for word in words.iter().filter(|word| line.contains(**word)) {

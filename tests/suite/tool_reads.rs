@@ -6,7 +6,8 @@ use systole::cib::Excerpt;
 use systole::cli::access::connect_to_socket;
 use systole::rpc::Paths;
 
-use crate::loopback::{Launcher, Node, SYSTOLE};
+use crate::SYSTOLE;
+use crate::loopback::{Launcher, Node};
 use crate::released::unpack_last_release;
 
 const GROUP: &str = "property stonith-enabled=false\n\

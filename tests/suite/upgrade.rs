@@ -20,7 +20,8 @@ use systole_cluster::raft::{Member, Raft, State, Transport, TransportError};
 use systole_cluster::rpc::{NodeConfig, Paths};
 
 use super::released::{unpack_last_release, unpack_state};
-use crate::loopback::{Cluster, Launcher, SYSTOLE};
+use crate::SYSTOLE;
+use crate::loopback::{Cluster, Launcher};
 use crate::wait::within;
 
 /// A transport that reaches no peer.

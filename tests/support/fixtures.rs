@@ -1,12 +1,10 @@
-//! External test data and skipped tests. Every crate and test program includes this file by path.
+//! External test data and skipped tests.
 //!
 //! The data is not part of the repository. It is looked up in a directory `shared` beside the
 //! checkout or beside one of its parents.
 
-#![allow(dead_code, reason = "each test program uses a part")]
-
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// If this variable is `1`, tests that lack their external data are skipped even in CI.
 const WITHOUT_DATA: &str = "SYSTOLE_WITHOUT_EXTERNAL_DATA";
@@ -14,17 +12,17 @@ const WITHOUT_DATA: &str = "SYSTOLE_WITHOUT_EXTERNAL_DATA";
 const SKIP_LOG: &str = "SYSTOLE_SKIP_LOG";
 
 /// Whether the tests run in CI, where a missing requirement is a failure.
-pub(crate) fn in_ci() -> bool {
+pub fn in_ci() -> bool {
     std::env::var("CI").is_ok_and(|value| !["", "0", "false"].contains(&value.as_str()))
 }
 
 /// Reports a test as skipped, without failing in CI.
-pub(crate) fn skip(why: &str) {
+pub fn skip(why: &str) {
     report("SKIPPED", why);
 }
 
 /// Reports that a test repeats a failed measurement.
-pub(crate) fn report_retry(why: impl AsRef<str>) {
+pub fn report_retry(why: impl AsRef<str>) {
     report("RETRIED", why.as_ref());
 }
 
@@ -43,7 +41,7 @@ fn report(label: &str, why: &str) {
 }
 
 /// Returns `is_met`. An unmet requirement fails in CI and is reported as a skip elsewhere.
-pub(crate) fn require(is_met: bool, why_not: &str) -> bool {
+pub fn require(is_met: bool, why_not: &str) -> bool {
     if !is_met {
         assert!(!in_ci(), "CI is set, but a test cannot run: {why_not}");
         skip(why_not);
@@ -52,8 +50,8 @@ pub(crate) fn require(is_met: bool, why_not: &str) -> bool {
 }
 
 /// Finds a file or directory below `shared`; a missing one is an unmet requirement.
-pub(crate) fn shared(path: &str) -> Option<PathBuf> {
-    let parents = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+pub fn shared(path: &str) -> Option<PathBuf> {
+    let parents = crate::repository().ancestors();
     let mut candidates = parents.map(|parent| parent.join("shared").join(path));
     let found = candidates.find(|candidate| candidate.exists());
     if found.is_none() {
@@ -76,11 +74,11 @@ fn overridden(variable: &str, path: &str) -> Option<PathBuf> {
 }
 
 /// The recorded scheduler cases: `cases.json`, `xml/` and the expected results.
-pub(crate) fn scheduler_cases() -> Option<PathBuf> {
+pub fn scheduler_cases() -> Option<PathBuf> {
     overridden("SYSTOLE_CONFORMANCE", "conformance/scheduler/cases")
 }
 
 /// The recorded calls of Pacemaker's tools: the program `check`, and `cases/`.
-pub(crate) fn tool_cases() -> Option<PathBuf> {
+pub fn tool_cases() -> Option<PathBuf> {
     overridden("SYSTOLE_CONFORMANCE_TOOLS", "conformance/tools")
 }

@@ -1,13 +1,6 @@
-//! Real daemons on loopback: a single [`Node`], or a [`Cluster`]. Test programs include this file
-//! by path, beside `wait.rs`.
+//! Real daemons on loopback: a single [`Node`], or a [`Cluster`].
 //!
 //! Node N has the name `nN`, and in a temporary directory the home `nN` and the log `logN`.
-
-#![allow(dead_code, reason = "each test program uses a part")]
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the tests start the program as a person does"
-)]
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -21,24 +14,27 @@ use tempfile::TempDir;
 
 use crate::wait;
 
-pub(crate) const SYSTOLE: &str = env!("CARGO_BIN_EXE_systole");
+/// Cargo names the binary under test in this variable.
+const PROGRAM: &str = "CARGO_BIN_EXE_systole";
 
 /// How daemons and tools are started.
 #[derive(Clone)]
-pub(crate) struct Launcher {
-    pub(crate) program: PathBuf,
-    pub(crate) cluster_name: Option<&'static str>,
+pub struct Launcher {
+    pub program: PathBuf,
+    pub cluster_name: Option<&'static str>,
     /// The daemon's timing profile.
-    pub(crate) profile: &'static str,
+    pub profile: &'static str,
     /// Variables for daemons and tools.
-    pub(crate) env: Vec<(&'static str, String)>,
+    pub env: Vec<(&'static str, String)>,
 }
 
 impl Launcher {
     /// Returns a launcher of this build.
-    pub(crate) fn new(profile: &'static str) -> Self {
+    pub fn new(profile: &'static str) -> Self {
         Self {
-            program: SYSTOLE.into(),
+            program: std::env::var_os(PROGRAM)
+                .expect("cargo runs the test")
+                .into(),
             cluster_name: None,
             profile,
             env: Vec::new(),
@@ -46,17 +42,17 @@ impl Launcher {
     }
 
     /// Returns a launcher for a single node, on which a busy machine must cause no timeout.
-    pub(crate) fn tolerant() -> Self {
+    pub fn tolerant() -> Self {
         Self::new("wan").with_env("SYSTOLE_TEST_WATCHDOG_FILE", "1")
     }
 
-    pub(crate) fn with_env(mut self, name: &'static str, value: &str) -> Self {
+    pub fn with_env(mut self, name: &'static str, value: &str) -> Self {
         self.env.push((name, value.to_owned()));
         self
     }
 
     /// Returns a command for the node with this home.
-    pub(crate) fn command(&self, home: &Path, words: &[&str]) -> Command {
+    pub fn command(&self, home: &Path, words: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command.args(words).stdin(Stdio::null());
         for name in ["CIB_file", "CIB_shadow", "RUST_LOG"] {
@@ -66,7 +62,7 @@ impl Launcher {
         command
     }
 
-    pub(crate) fn run(&self, home: &Path, words: &[&str]) -> Output {
+    pub fn run(&self, home: &Path, words: &[&str]) -> Output {
         let output = self.command(home, words).output();
         output.expect("the program starts")
     }
@@ -113,29 +109,29 @@ impl Launcher {
 }
 
 /// A single-node cluster. The daemon and its guard are killed on drop.
-pub(crate) struct Node {
-    pub(crate) dir: TempDir,
-    pub(crate) daemon: Child,
-    pub(crate) address: SocketAddr,
-    pub(crate) launcher: Launcher,
+pub struct Node {
+    pub dir: TempDir,
+    pub daemon: Child,
+    pub address: SocketAddr,
+    pub launcher: Launcher,
 }
 
 impl Node {
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         Self::start_with("")
     }
 
     /// Starts a node with `config` appended to its `node.toml`.
-    pub(crate) fn start_with(config: &str) -> Self {
+    pub fn start_with(config: &str) -> Self {
         Self::start_changed(|written| written + config)
     }
 
     /// Starts a node after applying `change` to its `node.toml`.
-    pub(crate) fn start_changed(change: impl FnOnce(String) -> String) -> Self {
+    pub fn start_changed(change: impl FnOnce(String) -> String) -> Self {
         Self::launch(Launcher::tolerant(), change)
     }
 
-    pub(crate) fn launch(launcher: Launcher, change: impl FnOnce(String) -> String) -> Self {
+    pub fn launch(launcher: Launcher, change: impl FnOnce(String) -> String) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let home = dir.path().join("n1");
         let address = launcher.create(&home, None);
@@ -152,31 +148,31 @@ impl Node {
         node
     }
 
-    pub(crate) fn wait_until_ready(&self) {
+    pub fn wait_until_ready(&self) {
         self.launcher.await_ready(&self.home());
     }
 
-    pub(crate) fn home(&self) -> PathBuf {
+    pub fn home(&self) -> PathBuf {
         self.dir.path().join("n1")
     }
 
-    pub(crate) fn log(&self) -> String {
+    pub fn log(&self) -> String {
         fs::read_to_string(log_path(&self.home())).unwrap_or_default()
     }
 
-    pub(crate) fn run(&self, words: &[&str]) -> Output {
+    pub fn run(&self, words: &[&str]) -> Output {
         self.launcher.run(&self.home(), words)
     }
 
     /// Runs a command that must succeed and returns its standard output.
-    pub(crate) fn ok(&self, line: &str) -> String {
+    pub fn ok(&self, line: &str) -> String {
         let output = self.run(&line.split(' ').collect::<Vec<_>>());
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).expect("valid UTF-8")
     }
 
     /// Runs a command that must fail and returns its exit code and standard error.
-    pub(crate) fn refused(&self, line: &str) -> (i32, String) {
+    pub fn refused(&self, line: &str) -> (i32, String) {
         let output = self.run(&line.split(' ').collect::<Vec<_>>());
         let code = output.status.code().expect("the command exited normally");
         assert_ne!(code, 0, "{line}");
@@ -192,25 +188,25 @@ impl Drop for Node {
 }
 
 /// Starts another daemon for the home of a [`Node`].
-pub(crate) fn spawn(home: &Path) -> Child {
+pub fn spawn(home: &Path) -> Child {
     Launcher::tolerant().spawn(home)
 }
 
 /// Nodes that are numbered from 1. The daemons and their guards are killed on drop.
-pub(crate) struct Cluster {
-    pub(crate) dir: TempDir,
+pub struct Cluster {
+    pub dir: TempDir,
     /// The latest daemon of each node.
-    pub(crate) daemons: Vec<Child>,
-    pub(crate) launcher: Launcher,
+    pub daemons: Vec<Child>,
+    pub launcher: Launcher,
 }
 
 impl Cluster {
     /// Returns a cluster without nodes.
-    pub(crate) fn empty() -> Self {
+    pub fn empty() -> Self {
         Self::empty_in(tempfile::tempdir().expect("a temporary directory"))
     }
 
-    pub(crate) fn empty_in(dir: TempDir) -> Self {
+    pub fn empty_in(dir: TempDir) -> Self {
         // Alert agents run as a separate user if one exists.
         set_mode(dir.path(), 0o777);
         Self {
@@ -221,17 +217,17 @@ impl Cluster {
     }
 
     /// Starts three nodes.
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         Self::empty().with_nodes(3)
     }
 
-    pub(crate) fn with_nodes(mut self, count: usize) -> Self {
+    pub fn with_nodes(mut self, count: usize) -> Self {
         (0..count).for_each(|_| self.add_node());
         self
     }
 
     /// Bootstraps the cluster or joins a further node, and waits until the node takes part.
-    pub(crate) fn add_node(&mut self) {
+    pub fn add_node(&mut self) {
         let n = self.daemons.len() + 1;
         let printed = (n > 1).then(|| self.ok(1, &["token"]));
         let token = printed.as_ref().and_then(|it| it.split_whitespace().last());
@@ -245,12 +241,12 @@ impl Cluster {
         });
     }
 
-    pub(crate) fn home(&self, n: usize) -> PathBuf {
+    pub fn home(&self, n: usize) -> PathBuf {
         self.dir.path().join(format!("n{n}"))
     }
 
     /// Starts a node's daemon, without waiting for it.
-    pub(crate) fn daemon(&mut self, n: usize) {
+    pub fn daemon(&mut self, n: usize) {
         let child = self.launcher.spawn(&self.home(n));
         if self.daemons.len() < n {
             self.daemons.push(child);
@@ -259,12 +255,12 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn await_ready(&self, n: usize) {
+    pub fn await_ready(&self, n: usize) {
         self.launcher.await_ready(&self.home(n));
     }
 
     /// Runs a command on a node. Returns whether it succeeded, and both of its outputs.
-    pub(crate) fn run(&self, n: usize, words: &[&str]) -> (bool, String) {
+    pub fn run(&self, n: usize, words: &[&str]) -> (bool, String) {
         let output = self.launcher.run(&self.home(n), words);
         let text = [output.stdout, output.stderr].concat();
         (
@@ -273,20 +269,20 @@ impl Cluster {
         )
     }
 
-    pub(crate) fn ok(&self, n: usize, words: &[&str]) -> String {
+    pub fn ok(&self, n: usize, words: &[&str]) -> String {
         let (ok, text) = self.run(n, words);
         assert!(ok, "{words:?} on n{n}: {text}\n{}", self.logs());
         text
     }
 
     /// Like `ok`, for a command whose arguments have no spaces.
-    pub(crate) fn say(&self, n: usize, line: &str) -> String {
+    pub fn say(&self, n: usize, line: &str) -> String {
         self.ok(n, &line.split(' ').collect::<Vec<_>>())
     }
 
     /// Waits for a condition, and shows the logs on timeout.
     #[track_caller]
-    pub(crate) fn eventually(&self, what: &str, condition: impl Fn(&Self) -> bool) {
+    pub fn eventually(&self, what: &str, condition: impl Fn(&Self) -> bool) {
         let met = wait::within(Duration::from_secs(60), || condition(self));
         assert!(
             met.is_some(),
@@ -295,11 +291,11 @@ impl Cluster {
         );
     }
 
-    pub(crate) fn file(&self, name: &str) -> String {
+    pub fn file(&self, name: &str) -> String {
         fs::read_to_string(self.dir.path().join(name)).unwrap_or_default()
     }
 
-    pub(crate) fn script(&self, name: &str, text: &str) -> String {
+    pub fn script(&self, name: &str, text: &str) -> String {
         let path = self.dir.path().join(name);
         fs::write(&path, text).expect("a file");
         set_mode(&path, 0o755);
@@ -307,7 +303,7 @@ impl Cluster {
     }
 
     /// Returns the tail of each daemon's log.
-    pub(crate) fn logs(&self) -> String {
+    pub fn logs(&self) -> String {
         let tails = (1..=self.daemons.len()).map(|n| log_tail(&self.home(n)));
         tails.collect::<Vec<_>>().join("\n")
     }
@@ -347,13 +343,13 @@ fn kill(daemon: &mut Child, home: &Path) {
     }
 }
 
-pub(crate) fn set_mode(path: &Path, mode: u32) {
+pub fn set_mode(path: &Path, mode: u32) {
     fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("chmod succeeds");
 }
 
 /// Returns an unused address whose next port, used for leases, is also free. The ports are outside
 /// the ephemeral range, where the kernel could reassign them before the daemon binds them.
-pub(crate) fn free_address() -> SocketAddr {
+pub fn free_address() -> SocketAddr {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let own = u16::try_from(std::process::id() % 100).expect("less than 100") * 100;
     loop {
@@ -367,12 +363,12 @@ pub(crate) fn free_address() -> SocketAddr {
 }
 
 /// Returns unused addresses.
-pub(crate) fn free_addresses(count: usize) -> Vec<String> {
+pub fn free_addresses(count: usize) -> Vec<String> {
     (0..count).map(|_| free_address().to_string()).collect()
 }
 
 /// Returns the guard processes of the daemon in this directory.
-pub(crate) fn guards_of(home: &Path) -> Vec<rustix::process::Pid> {
+pub fn guards_of(home: &Path) -> Vec<rustix::process::Pid> {
     let home = home.display().to_string();
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries

@@ -1,15 +1,12 @@
-//! Waiting for conditions. Test programs include this file by path.
-
-#![allow(dead_code, reason = "each test program uses a part")]
-#![allow(clippy::disallowed_methods, reason = "a test waits in real time")]
+//! Waiting for conditions.
 
 use std::time::{Duration, Instant};
 
 /// The usual timeout. It is meant to catch hangs, not slow machines.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The result of a check: `true` or `Some` ends the wait.
-pub(crate) trait Check {
+pub trait Check {
     type Value;
 
     fn value(self) -> Option<Self::Value>;
@@ -32,7 +29,7 @@ impl<T> Check for Option<T> {
 }
 
 /// Repeats a check until it succeeds. Returns `None` if one fails that began after the limit.
-pub(crate) fn within<C: Check>(limit: Duration, mut check: impl FnMut() -> C) -> Option<C::Value> {
+pub fn within<C: Check>(limit: Duration, mut check: impl FnMut() -> C) -> Option<C::Value> {
     let began = Instant::now();
     loop {
         let waited = began.elapsed();
@@ -48,11 +45,7 @@ pub(crate) fn within<C: Check>(limit: Duration, mut check: impl FnMut() -> C) ->
 
 /// Repeats a check until it succeeds, and panics after the limit.
 #[track_caller]
-pub(crate) fn until_within<C: Check>(
-    what: &str,
-    limit: Duration,
-    check: impl FnMut() -> C,
-) -> C::Value {
+pub fn until_within<C: Check>(what: &str, limit: Duration, check: impl FnMut() -> C) -> C::Value {
     match within(limit, check) {
         Some(value) => value,
         None => panic!("timed out after {limit:?} waiting for: {what}"),
@@ -61,6 +54,6 @@ pub(crate) fn until_within<C: Check>(
 
 /// Repeats a check until it succeeds, and panics after [`TIMEOUT`].
 #[track_caller]
-pub(crate) fn until<C: Check>(what: &str, check: impl FnMut() -> C) -> C::Value {
+pub fn until<C: Check>(what: &str, check: impl FnMut() -> C) -> C::Value {
     until_within(what, TIMEOUT, check)
 }

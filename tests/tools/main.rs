@@ -14,14 +14,13 @@
 //! SYSTOLE_GAPS=write cargo test --test tools     rewrite the lists
 //! ```
 
-#[path = "../support/fixtures.rs"]
-mod fixtures;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Trial};
+
+use systole_test_support::fixtures;
 
 /// Whether each case passed, by tool and case.
 type Results = BTreeMap<String, BTreeMap<String, bool>>;

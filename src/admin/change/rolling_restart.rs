@@ -89,8 +89,9 @@ fn is_database_primary(facts: &Facts, clone: &str, node: &str) -> bool {
                 .into_iter()
                 .map(|it| &facts.rscs[it].agent);
             is_promoted_on(facts, top, node)
-                && agents
-                    .all(|it| it.kind == "postgresql" && it.provider.as_deref() == Some("systole"))
+                && agents.all(|it| {
+                    &*it.kind == "postgresql" && it.provider.as_deref() == Some("systole")
+                })
         })
 }
 

@@ -77,5 +77,4 @@ impl AlertDispatcher {
 }
 
 #[cfg(test)]
-#[path = "tests.rs"]
 mod tests;

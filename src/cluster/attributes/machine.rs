@@ -850,5 +850,4 @@ fn fenced_dc(cib: &Cib) -> Option<&str> {
 }
 
 #[cfg(test)]
-#[path = "tests.rs"]
 mod tests;

@@ -303,7 +303,7 @@ fn to_history_record(e: &Execution) -> record::Execution {
     }
 }
 
-#[cfg(test)]
-mod samples;
+#[doc(hidden)]
+pub mod samples;
 #[cfg(test)]
 mod tests;

@@ -33,7 +33,3 @@ pub use node::{RemoteArgs, RemoteJoinArgs, called_as, join, run};
 pub(super) use proxy::serve as serve_tools;
 pub(super) use types::RemoteReports;
 pub(super) use write::{remote_node_hosts, status_location};
-
-#[cfg(test)]
-#[path = "../../cluster/node/reports/samples.rs"]
-mod samples;

@@ -253,8 +253,8 @@ impl RemoteSession {
 
 #[cfg(test)]
 mod tests {
-    use super::super::samples;
     use super::*;
+    use crate::node::reports::samples;
     use crate::terms::{NodeName, Term};
 
     fn hello(connection: u64, transition: i64) -> Event {

@@ -366,9 +366,9 @@ fn is_already_recorded(cib: &Cib, node: &NodeName, report: &Report) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::samples;
     use super::*;
     use crate::cib::apply;
+    use crate::node::reports::samples;
 
     fn stamp(transition: i64) -> CommandStamp {
         CommandStamp {

@@ -157,11 +157,4 @@ mod tests {
             assert!(matches!(rejected, NodeInputsResponse::Failed(_)), "{other}");
         }
     }
-
-    #[test]
-    fn reports_node_with_earlier_release_as_not_queried() {
-        let rejected = "it refused: nothing is called `inputs`".to_owned();
-        assert!(reword_old_release_error(rejected).starts_with("not queried"));
-        assert_eq!(reword_old_release_error("no answer".into()), "no answer");
-    }
 }

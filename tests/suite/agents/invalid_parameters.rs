@@ -1,7 +1,7 @@
 //! A failed stop gets its node fenced, so no mistake in a bundled agent's parameters may cause one.
 
 use super::*;
-use crate::loopback::SYSTOLE;
+use crate::SYSTOLE;
 
 type Params<'a> = &'a [(&'a str, &'a str)];
 

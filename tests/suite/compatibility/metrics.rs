@@ -18,7 +18,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::{assert_none_missing, read_sources, repository, start_recorded_cluster};
-use crate::loopback::SYSTOLE;
+use crate::SYSTOLE;
 use crate::metrics::{Web, get};
 
 struct Metric<'a> {

@@ -10,13 +10,14 @@
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
-use crate::loopback::SYSTOLE;
+use crate::SYSTOLE;
 
 mod agents;
 mod commands;
 mod endpoints;
 mod options;
-mod page;
+
+use systole_test_support::page;
 mod settings;
 
 /// Runs the binary under the name `program`, independently of the environment and the terminal, and

@@ -284,7 +284,7 @@ fn shutdown_without_cluster_stops_resources_first() {
 fn isolated_node_obeys_only_its_own_shutdown_request() {
     for (requester, is_obeyed) in [("7", true), ("6", false)] {
         let mut node = Node::new().with_lease();
-        let identity = cib::status::node_state::NodeIdentity::new("1", "h1".into());
+        let identity = cib::status::node_state::NodeIdentity::new("1", "h1");
         let state = crate::xml::Element::new("node_state").with("id", "1");
         for command in [
             cib::Command::modify("status", state.with("incarnation", requester)),

@@ -1,11 +1,9 @@
-//! Sample executor reports for tests. The daemon's tests include this file by path.
-
-#![allow(dead_code, reason = "each crate's tests use only some of the samples")]
+//! Sample executor reports for the tests of this crate and of the daemon.
 
 use crate::executor::{self, Execution, Report};
 use crate::terms::{ExecStatus, NodeName, OcfExit, OpKey, TransitionKey};
 
-pub(super) fn execution(op: &str, rc: i32) -> Execution {
+pub fn execution(op: &str, rc: i32) -> Execution {
     let op: OpKey = op.parse().expect("an operation key");
     Execution {
         agent: "ocf:heartbeat:Dummy".parse().expect("an agent"),
@@ -37,12 +35,12 @@ pub(super) fn execution(op: &str, rc: i32) -> Execution {
 }
 
 /// Returns a result report.
-pub(super) fn result(op: &str, rc: i32) -> Report {
+pub fn result(op: &str, rc: i32) -> Report {
     Report::Result(execution(op, rc))
 }
 
 /// Returns a report of an operation waiting for its pending entry.
-pub(super) fn pending(ticket: i64) -> Report {
+pub fn pending(ticket: i64) -> Report {
     let execution = execution("a_start_0", 193);
     Report::Pending(Execution {
         ticket,

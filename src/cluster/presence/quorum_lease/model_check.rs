@@ -526,7 +526,7 @@ fn no_lease_is_held_when_the_loss_of_a_node_is_proven() {
 }
 
 #[test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 fn no_interleaving_of_further_faults_leaves_a_lease_on_a_lost_node() {
     assert_no_violation(&SCENARIOS[3..]);
 }
@@ -568,7 +568,7 @@ fn scenario_for(bug: Bug) -> Bound {
 }
 
 #[test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 fn every_seeded_bug_is_found() {
     for bug in Bug::QUORUM_LEASE {
         seed(Some(bug));

@@ -154,13 +154,13 @@ fn no_interleaving_violates_an_invariant() {
 }
 
 #[test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 fn no_interleaving_of_a_restart_and_a_fence_race_violates_an_invariant() {
     assert_no_violation(&[RESTART_IN_FENCE_RACE]);
 }
 
 #[test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 fn each_seeded_bug_is_found() {
     let bounds = |bug| match bug {
         Bug::TwoNodeOldTerm | Bug::TwoNodeAnyLog | Bug::TwoNodeActsBeforeDisk => CRASH,

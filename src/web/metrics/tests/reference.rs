@@ -24,10 +24,9 @@ use crate::rpc::{
 use crate::terms::NodeId;
 use crate::xml::{Limits, parse};
 
-#[path = "../../../../tests/suite/reference/page.rs"]
-mod page;
-
 use page::{Page, code, code_list, prose};
+
+use systole_test_support::page;
 
 const CIB: &str = "<cib validate-with='pacemaker-4.0' admin_epoch='0' epoch='1' num_updates='1'
     have-quorum='1' dc-uuid='1'><configuration><crm_config/>

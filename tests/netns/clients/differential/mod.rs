@@ -30,8 +30,6 @@ mod facts;
 mod generate;
 mod journal;
 mod nodes;
-#[path = "../../../fuzzing/rng.rs"]
-mod rng;
 mod sequence;
 mod shrink;
 mod side;
@@ -47,6 +45,8 @@ use compare::{Difference, Run};
 use facts::Kind;
 use nodes::Stack;
 use sequence::Sequence;
+
+use systole_test_support::rng;
 
 pub(crate) const SCENARIOS: &[crate::clients::Session] = &[
     (SCENARIO, "/usr/sbin/pacemakerd /usr/sbin/corosync", main),

@@ -6,13 +6,12 @@
 //! package installation and the boot would do on a real machine, and the client.
 //!
 //! ```text
-//! .ci/stacks                 installs the packages and runs all stacks
-//! .ci/stacks paf             one stack
+//! .ci/namespaces stacks::        installs the packages and runs all stacks
+//! .ci/namespaces stacks::paf     one stack
 //! ```
 
 use stack::{ADDRESS, Stack};
 
-mod guide;
 mod stack;
 
 pub(crate) const SCENARIOS: &[super::Session] = &[

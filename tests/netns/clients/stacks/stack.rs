@@ -10,8 +10,8 @@ use systole_host::clock::wall_ms;
 use systole_lab::cluster::Cluster;
 use systole_lab::lab::{CLIENT, Lab, LabConfig};
 
-use super::guide::{self, Step};
 use crate::clients::lab::{Ran, Stage, furnish, machine};
+use systole_test_support::guide::{self, Step};
 
 /// The service address, which is 192.0.2.100 in the guides.
 pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);

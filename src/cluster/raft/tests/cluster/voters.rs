@@ -98,7 +98,7 @@ async fn steady_reads_and_writes_neither_prevent_a_transfer_nor_fail() {
 }
 
 #[tokio::test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 #[should_panic(expected = "leader: Some(")]
 async fn seeded_bug_keeps_a_demoted_leader() {
     seed(Some(Bug::DemotedLeaderStays));
@@ -106,7 +106,7 @@ async fn seeded_bug_keeps_a_demoted_leader() {
 }
 
 #[tokio::test]
-#[ignore = "takes minutes: .ci/explore"]
+#[ignore = "takes minutes: .ci/simulation"]
 #[should_panic(expected = "leader: None")]
 async fn seeded_bug_blocks_the_election() {
     seed(Some(Bug::DemotedVoterRefuses));

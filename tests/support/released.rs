@@ -1,10 +1,5 @@
 //! Locates what the releases have stored, and the binary of the last one.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the tests start the programs as a person does"
-)]
-
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,10 +9,10 @@ use crate::repository;
 /// The only release from which nodes upgrade one at a time.
 const LAST_RELEASE: &str = "8c70662c";
 /// The release before it, which has the same cluster level.
-pub(crate) const REFUSED_RELEASE: &str = "ea75f568";
+pub const REFUSED_RELEASE: &str = "ea75f568";
 
 /// Returns the directory of each release in `tests/released`.
-pub(crate) fn stored() -> Vec<PathBuf> {
+pub fn stored() -> Vec<PathBuf> {
     let folder = repository().join("tests/released");
     let entries = std::fs::read_dir(folder).expect("readable").flatten();
     let is_release = |path: &PathBuf| path.join("state").is_dir();
@@ -28,7 +23,7 @@ pub(crate) fn stored() -> Vec<PathBuf> {
 }
 
 /// Unpacks a node's data directory.
-pub(crate) fn unpack_state(archive: &Path, into: &Path) {
+pub fn unpack_state(archive: &Path, into: &Path) {
     let mut tar = Command::new("tar");
     tar.arg("--no-same-owner").arg("-xzf").arg(archive);
     let unpacked = tar.arg("-C").arg(into).output().expect("tar is installed");
@@ -36,13 +31,13 @@ pub(crate) fn unpack_state(archive: &Path, into: &Path) {
 }
 
 /// Unpacks the last release's binary, as [`unpack_release`] does.
-pub(crate) fn unpack_last_release(to: &Path) -> bool {
+pub fn unpack_last_release(to: &Path) -> bool {
     unpack_release(LAST_RELEASE, to)
 }
 
 /// Unpacks the binary that `.ci/released` has built, or else the original. If neither exists,
 /// reports that and returns false.
-pub(crate) fn unpack_release(commit: &str, to: &Path) -> bool {
+pub fn unpack_release(commit: &str, to: &Path) -> bool {
     let path = format!("released/{commit}/systole.xz");
     let built = Some(repository().join("target").join(&path)).filter(|it| it.is_file());
     let Some(packed) = built.or_else(|| crate::fixtures::shared(&path)) else {

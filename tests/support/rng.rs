@@ -3,11 +3,11 @@
 
 /// Seeded pseudo-random number generator.
 #[derive(Debug, Clone)]
-pub(crate) struct Dice(u64);
+pub struct Dice(u64);
 
 impl Dice {
     /// Creates a generator from a seed.
-    pub(crate) fn new(seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         Dice(seed)
     }
 
@@ -20,28 +20,28 @@ impl Dice {
     }
 
     /// Returns a number in `0..bound`, or 0 if the range is empty.
-    pub(crate) fn below(&mut self, bound: usize) -> usize {
+    pub fn below(&mut self, bound: usize) -> usize {
         let drawn = self.next() >> 1;
         usize::try_from(drawn).unwrap_or(0) % bound.max(1)
     }
 
     /// Returns a number in `low..=high`.
-    pub(crate) fn range(&mut self, low: usize, high: usize) -> usize {
+    pub fn range(&mut self, low: usize, high: usize) -> usize {
         low + self.below(high - low + 1)
     }
 
     /// Returns `true` with the given probability in percent.
-    pub(crate) fn chance(&mut self, percent: usize) -> bool {
+    pub fn chance(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }
 
     /// Picks a random element.
-    pub(crate) fn pick<'a, T: ?Sized>(&mut self, from: &[&'a T]) -> &'a T {
+    pub fn pick<'a, T: ?Sized>(&mut self, from: &[&'a T]) -> &'a T {
         from[self.below(from.len())]
     }
 
     /// Picks a random element and clones it.
-    pub(crate) fn one_of<T: Clone>(&mut self, from: &[T]) -> T {
+    pub fn one_of<T: Clone>(&mut self, from: &[T]) -> T {
         from[self.below(from.len())].clone()
     }
 }

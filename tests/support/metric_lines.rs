@@ -39,7 +39,7 @@ fn is_own(name: &str) -> bool {
 
 /// Returns the number of ha_cluster_exporter samples compared, and those that are missing or
 /// different in our output.
-pub(crate) fn missing_in(ours: &str, theirs: &str) -> (usize, Vec<String>) {
+pub fn missing_in(ours: &str, theirs: &str) -> (usize, Vec<String>) {
     let (ours, theirs) = (values(ours), values(theirs));
     let theirs: Vec<_> = theirs.iter().filter(|(name, _)| !is_own(name)).collect();
     let other = theirs

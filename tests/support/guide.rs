@@ -2,15 +2,15 @@
 //! runs: `# On every node`, or `# On` and host names.
 
 /// One `sh` block.
-pub(crate) struct Step {
+pub struct Step {
     /// The heading above the block.
-    pub(crate) section: String,
+    pub section: String,
     /// The commands, including the leading comment.
-    pub(crate) script: String,
+    pub script: String,
 }
 
 /// Returns the blocks of a guide.
-pub(crate) fn steps(guide: &str) -> Vec<Step> {
+pub fn steps(guide: &str) -> Vec<Step> {
     let mut steps = Vec::new();
     for section in guide.split("\n## ").skip(1) {
         let heading = section.lines().next().unwrap();
@@ -25,7 +25,7 @@ pub(crate) fn steps(guide: &str) -> Vec<Step> {
 }
 
 /// Returns those of `all` hosts on which a block runs.
-pub(crate) fn hosts(script: &str, all: Vec<String>) -> Vec<String> {
+pub fn hosts(script: &str, all: Vec<String>) -> Vec<String> {
     let comment = script.lines().next().unwrap();
     assert!(comment.starts_with("# On "), "no hosts named in: {script}");
     let is_named = |host: &String| comment.contains("every node") || comment.contains(host);
