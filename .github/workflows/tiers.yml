@@ -10,18 +10,18 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [static, scenarios, explore, stacks, faults, operations, matrix, machines]
+        tier: [static, simulation, namespaces, hosts, machines]
     runs-on: [self-hosted, linux]
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - if: matrix.tier == 'scenarios'
+      - if: matrix.tier == 'namespaces'
         uses: actions/cache@v4
         with:
           path: target/released/*/systole.xz
           key: released-${{ hashFiles('.ci/released', 'tests/released/*/state/*') }}
-      - if: matrix.tier == 'scenarios'
+      - if: matrix.tier == 'namespaces'
         run: .ci/released
       - run: .ci/tier ${{ matrix.tier }}
       - if: failure()
@@ -31,3 +31,4 @@ jobs:
           path: |
             target/fault-scripts
             target/matrix
+            target/catalogue
