@@ -21,7 +21,4 @@ pub(super) enum HarnessError {
     Json(#[from] serde_json::Error),
     #[error("failed to create the hosts' disks: {0}")]
     Disk(nix::Error),
-    /// An operation on a real machine failed.
-    #[error("{0}")]
-    Machine(String),
 }

@@ -77,27 +77,6 @@ impl Fault {
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// Returns the default faults for real machines: those that need no manual recovery.
-    pub(super) fn self_recovering() -> Vec<Self> {
-        vec![
-            Self::KillDaemon,
-            Self::Pause,
-            Self::Cut,
-            Self::Deaf,
-            Self::FailResource,
-        ]
-    }
-
-    /// Whether this fault can be injected on real machines.
-    pub(super) fn supports_real_machines(self) -> bool {
-        !self.affects_several_hosts()
-            && !self.needs_file_system()
-            && !matches!(
-                self,
-                Self::ReadOnly | Self::Clock | Self::StopFails | Self::StopHangs | Self::FenceBusy
-            )
-    }
-
     /// Whether this fault only keeps hosts from taking part for a time, so that the cluster must
     /// tolerate it if it is short.
     pub(super) fn is_interruption(self) -> bool {
@@ -137,17 +116,6 @@ impl Fault {
     /// Whether this fault makes disk writes fail, in which case the daemon may exit.
     pub(super) fn fails_disk_writes(self) -> bool {
         matches!(self, Self::DiskFull | Self::ReadOnly | Self::DiskError)
-    }
-
-    /// Returns the programs that this fault requires on a real machine.
-    pub(super) fn required_programs(self) -> &'static [&'static str] {
-        match self {
-            Self::Cut | Self::Deaf => &["nft", "setsid"],
-            Self::Loss | Self::Delay | Self::Duplicate | Self::Slow => &["tc", "ip", "setsid"],
-            Self::Pause => &["setsid"],
-            Self::DiskFull => &["setsid", "timeout"],
-            _ => &[],
-        }
     }
 
     /// Returns the network impairment for this fault, if any. `severity` is 0 to 99.

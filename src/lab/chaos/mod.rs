@@ -4,7 +4,7 @@
 //! Inputs: the command options, such as duration and seed.
 //! Outputs: a report of the injected faults, the client's writes and the audit findings.
 //! Side effects: those of the lab (the namespaces, links and processes that it created, and its
-//! directory); with `--on`, the named machines.
+//! directory).
 //!
 //! ```text
 //! world -> plan -> faults, operator, client -> heal all -> the cluster settles -> verdict
@@ -18,7 +18,6 @@ mod audit;
 mod faults;
 mod inject;
 mod ledger;
-mod machines;
 mod operator;
 mod plan;
 mod report;
@@ -78,19 +77,11 @@ const ROUNDS: [Intensity; 3] = [
                   --seed 7 --hosts 5\n  systole lab chaos --minutes 2 --no-fencing --only \
                   power-off,pause\n  systole lab chaos --disks /var/tmp --only \
                   power-off,storage-stall\n  systole lab chaos \
-                  --devices fabric,none --actions reload,replace\n  systole lab chaos --list\n  \
-                  systole lab chaos --on \
-                  h1,h2,h3 --minutes 30\n  systole lab chaos --on h1,h2,h3 --only power-off,cut \
-                  --reach \"ssh -l admin {} sudo\"\n\nExit status 0: every audit passed. 1: an \
-                  audit failed; the seed and the violation are printed.\nAll effects stay inside \
-                  the lab's namespaces, unless --on names real machines. On those, daemons are \
-                  killed and paused, the cluster ports are blocked and resources are made to fail; \
-                  --only enables further faults (power-off, loss, delay, duplicate, slow, \
-                  disk-full). Each machine heals its own lasting faults. Fewer than half of the \
-                  machines are faulty at once. Audits ask the resource agents where the resources \
-                  run. A power cut writes `b` to /proc/sysrq-trigger, so the machine must reboot \
-                  and start its daemon automatically.\n\nThe lab needs root or user namespaces, \
-                  iproute2, and /dev/net/tun for packet loss and delay."
+                  --devices fabric,none --actions reload,replace\n  systole lab chaos --list\n\n\
+                  Exit status 0: every audit passed. 1: an audit failed; the seed and the \
+                  violation are printed.\nAll effects stay inside the lab's namespaces. The lab \
+                  needs root or user namespaces, iproute2, and /dev/net/tun for packet loss and \
+                  delay."
 )]
 struct Args {
     /// Test duration in minutes
@@ -107,48 +98,27 @@ struct Args {
     no_fencing: bool,
     /// Fence devices from which each generated configuration gets one
     #[arg(long, value_enum, value_delimiter = ',', value_name = "DEVICE")]
-    #[arg(default_value = "power,slow,busy,fabric", conflicts_with_all = ["no_fencing", "on"])]
+    #[arg(
+        default_value = "power,slow,busy,fabric",
+        conflicts_with = "no_fencing"
+    )]
     devices: Vec<Device>,
     /// Longest time that a generated service takes to stop
-    #[arg(
-        long,
-        default_value_t = 60,
-        value_name = "SECONDS",
-        conflicts_with = "on"
-    )]
+    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u64).range(..=60))]
     max_stop: u64,
     /// Timing profile of the daemons: fast, normal or wan
     #[arg(long)]
     profile: Option<String>,
-    /// Inject faults into these members of an existing cluster instead of a lab cluster
-    #[arg(long, value_delimiter = ',', value_name = "HOST", conflicts_with_all = ["hosts", "no_fencing", "profile"])]
-    on: Vec<String>,
-    /// Command that opens a shell on a machine; {} is replaced by the host name
-    #[arg(
-        long,
-        value_name = "COMMAND",
-        default_value = "ssh -o BatchMode=yes -o ConnectTimeout=5 root@{}"
-    )]
-    reach: String,
-    /// Do not ask for confirmation before injecting faults into real machines
-    #[arg(long, requires = "on")]
-    yes: bool,
     /// Give each host its own file system, stored in this directory, and inject file system faults
     /// too
-    #[arg(long, value_name = "DIR", conflicts_with = "on")]
+    #[arg(long, value_name = "DIR")]
     disks: Option<PathBuf>,
     /// Inject only these faults
     #[arg(long, value_enum, value_delimiter = ',', value_name = "FAULT")]
     only: Vec<Fault>,
     /// Let the simulated operator perform only these actions
-    #[arg(
-        long,
-        value_enum,
-        value_delimiter = ',',
-        value_name = "ACTION",
-        conflicts_with = "on"
-    )]
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "ACTION")]
     actions: Vec<Action>,
     /// Seconds of fault injection between audits
     #[arg(long, default_value_t = 40, value_name = "SECONDS")]
@@ -178,13 +148,10 @@ pub(super) fn main(argv: &[&str]) -> u8 {
         drop(io::stdout().write_all(faults::format_fault_list().as_bytes()));
         return 0;
     }
-    let done = match args.on.is_empty().then(enter_namespaces) {
-        None => machines::run_chaos(&args).map_err(|e| e.to_string()),
-        Some(entered) => match entered {
-            Ok(NamespaceSide::Outside(code)) => return code,
-            Ok(NamespaceSide::Inside) => run_chaos(&args).map_err(|e| e.to_string()),
-            Err(e) => Err(e.to_string()),
-        },
+    let done = match enter_namespaces() {
+        Ok(NamespaceSide::Outside(code)) => return code,
+        Ok(NamespaceSide::Inside) => run_chaos(&args).map_err(|e| e.to_string()),
+        Err(e) => Err(e.to_string()),
     };
     match done {
         Ok(true) => 0,

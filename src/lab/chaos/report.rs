@@ -67,16 +67,14 @@ impl Report {
             self.writes_in_doubt,
             self.slowest_settling_ms,
         )?;
-        if !self.configurations.is_empty() {
-            writeln!(
-                io::stdout(),
-                "configurations: {}\noperator: {}\n{} stops and demotions; {} rounds allowed none",
-                format_counts(&self.configurations),
-                format_counts(&self.actions),
-                self.stops,
-                self.tolerable_rounds,
-            )?;
-        }
+        writeln!(
+            io::stdout(),
+            "configurations: {}\noperator: {}\n{} stops and demotions; {} rounds allowed none",
+            format_counts(&self.configurations),
+            format_counts(&self.actions),
+            self.stops,
+            self.tolerable_rounds,
+        )?;
         for (host, (first, last)) in &self.sizes {
             writeln!(
                 io::stdout(),
