@@ -28,7 +28,6 @@ mod network;
 mod outages;
 mod report;
 mod run;
-mod soak;
 mod suspicions;
 
 /// If the arguments select a lab entry point, runs it and returns its exit status. Entry points
@@ -44,7 +43,7 @@ pub fn dispatch(args: &[String]) -> Option<u8> {
         [_, "agent", "fence_netns", rest @ ..] => Some(fence::fence_agent_main(rest)),
         [_, "demo", rest @ ..] => Some(run::main(rest)),
         [_, "lab", "chaos", rest @ ..] => Some(chaos::main(rest)),
-        [_, "lab", "calm", rest @ ..] => Some(soak::main(rest)),
+        [_, "lab", "calm", rest @ ..] => Some(outages::calm::main(rest)),
         [_, "lab", "outages", rest @ ..] => Some(outages::main(rest)),
         [_, "lab-fetch", rest @ ..] => Some(service::fetch_main(rest)),
         [name, rest @ ..] if name.ends_with("lab-database") => Some(service::database_main(rest)),

@@ -12,6 +12,7 @@
 //!          -> boot the host -> delete the addresses
 //! ```
 
+pub(crate) mod calm;
 mod round;
 
 use std::io::{self, Write};

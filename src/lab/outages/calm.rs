@@ -13,16 +13,16 @@ use std::time::Duration;
 use clap::Parser;
 use serde::Serialize;
 
-use super::cluster::{Cluster, Prober};
-use super::error::HarnessError;
-use super::lab::{CLIENT, Lab, LabConfig};
-use super::namespaces::{NamespaceSide, enter_namespaces};
-use super::suspicions::LogTailer;
 use crate::clock::{self, Mono};
+use crate::cluster::{Cluster, Prober};
+use crate::error::HarnessError;
+use crate::lab::{CLIENT, Lab, LabConfig};
+use crate::namespaces::{NamespaceSide, enter_namespaces};
+use crate::suspicions::LogTailer;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 /// The resources that run during the test.
-const RESOURCE_CONFIG: &str = include_str!("soak.crm");
+const RESOURCE_CONFIG: &str = include_str!("calm.crm");
 /// Polling interval for the daemon logs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -100,7 +100,7 @@ impl Report {
 }
 
 /// Entry point of `systole lab calm`. Returns the exit status.
-pub(super) fn main(argv: &[&str]) -> u8 {
+pub(crate) fn main(argv: &[&str]) -> u8 {
     let args = match Args::try_parse_from(std::iter::once(&"systole lab calm").chain(argv)) {
         Ok(args) => args,
         Err(e) => {
