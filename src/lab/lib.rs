@@ -20,6 +20,7 @@ pub mod prober;
 pub mod service;
 
 mod chaos;
+mod command;
 mod control_group;
 mod error;
 mod fence;

@@ -11,6 +11,8 @@
 //! round:   add two addresses -> stall disks, cut one host's power -> probe both addresses
 //!          -> boot the host -> delete the addresses
 //! ```
+//!
+//! [`calm`] observes the same cluster without faults.
 
 pub(crate) mod calm;
 mod round;
@@ -28,9 +30,8 @@ use self::round::OutageTest;
 use super::cluster::Cluster;
 use super::error::HarnessError;
 use super::lab::{Lab, LabConfig};
-use super::namespaces::{NamespaceSide, enter_namespaces};
 
-/// Base configuration for all rounds.
+/// The configuration to which each test adds its resources.
 const BASE_CONFIG: &str = "property stonith-enabled=true no-quorum-policy=stop\nrsc_defaults resource-stickiness=100\n\
 primitive power stonith:fence_hook params hook=\"/run/systole-lab/bin/fence_netns\" pcmk_host_check=none op monitor interval=60s timeout=20s\n";
 
@@ -235,42 +236,36 @@ impl Report {
 
 /// Entry point of `systole lab outages`. Returns the exit status.
 pub(super) fn main(argv: &[&str]) -> u8 {
-    let args = match Args::try_parse_from(std::iter::once(&"systole lab outages").chain(argv)) {
-        Ok(args) => args,
-        Err(e) => {
-            drop(e.print());
-            return if e.use_stderr() { 64 } else { 0 };
-        }
-    };
-    let done = match enter_namespaces() {
-        Ok(NamespaceSide::Outside(code)) => return code,
-        Ok(NamespaceSide::Inside) => run_outages(&args).map_err(|e| e.to_string()),
-        Err(e) => Err(e.to_string()),
-    };
-    match done {
-        Ok(good) => u8::from(!good),
-        Err(e) => {
-            drop(writeln!(io::stderr(), "systole lab outages: {e}"));
-            1
-        }
-    }
+    super::command::main("systole lab outages", argv, run_outages)
 }
 
-fn run_outages(args: &Args) -> Result<bool, HarnessError> {
+fn build_lab(hosts: u8, disks: Option<PathBuf>) -> Result<Lab, HarnessError> {
+    let needs_file_systems = disks.is_some();
     let lab = Lab::build(LabConfig {
-        hosts: args.hosts,
+        hosts,
         program: std::env::current_exe()?,
         fence_delay: Duration::from_millis(5),
         service_network: false,
-        disks: args.disks.clone(),
+        disks,
     })?;
-    if args.disks.is_some() {
+    if needs_file_systems {
         lab.file_systems()?;
     }
-    let cluster = Cluster::bootstrap(&lab, args.profile.as_deref())?;
+    Ok(lab)
+}
+
+/// Starts a cluster that has a fence device and no other resource.
+fn start_cluster<'a>(lab: &'a Lab, profile: Option<&str>) -> Result<Cluster<'a>, HarnessError> {
+    let cluster = Cluster::bootstrap(lab, profile)?;
     cluster.await_all_online(60_000)?;
     cluster.await_level(60_000)?;
     cluster.load(BASE_CONFIG)?;
+    Ok(cluster)
+}
+
+fn run_outages(args: &Args) -> Result<bool, HarnessError> {
+    let lab = build_lab(args.hosts, args.disks.clone())?;
+    let cluster = start_cluster(&lab, args.profile.as_deref())?;
     if args.no_fencing {
         cluster.crm_on_any_host(&["configure", "property", "stonith-enabled=false"])?;
     }

@@ -14,7 +14,7 @@ use super::cluster::{Cluster, Prober};
 use super::disk_freezer::StallTiming;
 use super::error::HarnessError;
 use super::lab::{Lab, LabConfig};
-use super::namespaces::{NamespaceSide, enter_namespaces, outer_path};
+use super::namespaces::outer_path;
 use super::report::{
     IdleUsage, MinMedianMax, Round, Summary, TimelineEntry, format_timeline, parse_log_line,
 };
@@ -145,29 +145,7 @@ impl Fault {
 }
 
 pub(super) fn main(argv: &[&str]) -> u8 {
-    let args = match Args::try_parse_from(std::iter::once(&"systole demo").chain(argv)) {
-        Ok(args) => args,
-        Err(e) => {
-            drop(e.print());
-            return if e.use_stderr() { 64 } else { 0 };
-        }
-    };
-    match enter_namespaces() {
-        Ok(NamespaceSide::Outside(code)) => return code,
-        Ok(NamespaceSide::Inside) => {}
-        Err(e) => {
-            drop(writeln!(io::stderr(), "systole demo: {e}"));
-            return 1;
-        }
-    }
-    match run_demo(&args) {
-        Ok(true) => 0,
-        Ok(false) => 1,
-        Err(e) => {
-            drop(writeln!(io::stderr(), "systole demo: {e}"));
-            1
-        }
-    }
+    super::command::main("systole demo", argv, run_demo)
 }
 
 /// Progress output. Goes to standard error with `--json`, which reserves standard output for

@@ -51,10 +51,10 @@ use self::verdict::Disturbance;
 use self::workload::WorkloadClient;
 use self::world::{Device, World, WorldLimits, value_name};
 use super::cluster::Cluster;
+use super::command;
 use super::error::HarnessError;
 use super::fence::DeviceBehaviour;
 use super::lab::{Job, Lab, LabConfig};
-use super::namespaces::{NamespaceSide, enter_namespaces};
 use crate::clock::{self, Mono};
 
 /// Size of each host's disk, small enough to fill.
@@ -139,28 +139,13 @@ pub(super) fn main(argv: &[&str]) -> u8 {
     let parsed = Args::try_parse_from(std::iter::once(&"systole lab chaos").chain(argv));
     let args = match parsed.and_then(Args::fit_to_hosts) {
         Ok(args) => args,
-        Err(e) => {
-            drop(e.print());
-            return if e.use_stderr() { 64 } else { 0 };
-        }
+        Err(e) => return command::print_usage(&e),
     };
     if args.list {
         drop(io::stdout().write_all(faults::format_fault_list().as_bytes()));
         return 0;
     }
-    let done = match enter_namespaces() {
-        Ok(NamespaceSide::Outside(code)) => return code,
-        Ok(NamespaceSide::Inside) => run_chaos(&args).map_err(|e| e.to_string()),
-        Err(e) => Err(e.to_string()),
-    };
-    match done {
-        Ok(true) => 0,
-        Ok(false) => 1,
-        Err(e) => {
-            drop(writeln!(io::stderr(), "systole lab chaos: {e}"));
-            1
-        }
-    }
+    command::run_in_namespaces("systole lab chaos", || run_chaos(&args))
 }
 
 fn run_chaos(args: &Args) -> Result<bool, HarnessError> {

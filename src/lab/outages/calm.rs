@@ -14,10 +14,9 @@ use clap::Parser;
 use serde::Serialize;
 
 use crate::clock::{self, Mono};
-use crate::cluster::{Cluster, Prober};
+use crate::cluster::Prober;
 use crate::error::HarnessError;
-use crate::lab::{CLIENT, Lab, LabConfig};
-use crate::namespaces::{NamespaceSide, enter_namespaces};
+use crate::lab::CLIENT;
 use crate::suspicions::LogTailer;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -101,38 +100,13 @@ impl Report {
 
 /// Entry point of `systole lab calm`. Returns the exit status.
 pub(crate) fn main(argv: &[&str]) -> u8 {
-    let args = match Args::try_parse_from(std::iter::once(&"systole lab calm").chain(argv)) {
-        Ok(args) => args,
-        Err(e) => {
-            drop(e.print());
-            return if e.use_stderr() { 64 } else { 0 };
-        }
-    };
-    let done = match enter_namespaces() {
-        Ok(NamespaceSide::Outside(code)) => return code,
-        Ok(NamespaceSide::Inside) => run_soak(&args).map_err(|e| e.to_string()),
-        Err(e) => Err(e.to_string()),
-    };
-    match done {
-        Ok(passed) => u8::from(!passed),
-        Err(e) => {
-            drop(writeln!(io::stderr(), "systole lab calm: {e}"));
-            1
-        }
-    }
+    crate::command::main("systole lab calm", argv, run_soak)
 }
 
 fn run_soak(args: &Args) -> Result<bool, HarnessError> {
-    let lab = Lab::build(LabConfig {
-        hosts: args.hosts,
-        program: std::env::current_exe()?,
-        fence_delay: Duration::from_millis(5),
-        service_network: false,
-        disks: None,
-    })?;
+    let lab = super::build_lab(args.hosts, None)?;
     std::fs::create_dir_all(lab.dir().join("shared"))?;
-    let cluster = Cluster::bootstrap(&lab, Some(&args.profile))?;
-    cluster.await_all_online(20_000)?;
+    let cluster = super::start_cluster(&lab, Some(&args.profile))?;
     cluster.load(RESOURCE_CONFIG)?;
     let prober = Prober::start(&lab, VIP)?;
     prober.await_reply(30_000)?;
