@@ -16,6 +16,7 @@ pub mod cluster;
 pub mod disk_freezer;
 pub mod disks;
 pub mod impairment;
+pub mod ledger;
 pub mod prober;
 pub mod service;
 

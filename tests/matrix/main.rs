@@ -42,9 +42,6 @@ mod cell;
 mod faults;
 mod hosts;
 mod known;
-#[path = "../../src/lab/chaos/ledger.rs"]
-#[allow(dead_code, unused_imports, reason = "shared with the chaos test")]
-mod ledger;
 mod pair;
 mod plan;
 mod restart;

@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use regex::Regex;
 use systole_host::clock::boot_us;
+use systole_lab::ledger::{Ledger, Run};
 
 use crate::cell::{Activity, Cell, Fencing, Place, Sequel, Topology};
 use crate::faults::Impact;
 use crate::hosts::{COMMAND_LIMIT_S, Hosts, SHARED, set_file};
-use crate::ledger::{Ledger, Run};
 use crate::situation::{HostSet, Situation};
 use crate::verdict::{self, SERVICES, is_serving};
 

@@ -1,6 +1,6 @@
 //! Conclusions from the ledger and from the text of `crm status`. Pure.
 
-use crate::ledger::{Entry, Ledger, Run, Span, State, format_line};
+use systole_lab::ledger::{Entry, Ledger, Run, Span, State, format_line};
 
 /// The services of every cell: an OCF resource, a systemd unit and a promotable clone.
 pub(crate) const SERVICES: [&str; 3] = ["app", "unit", "db"];

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use rustix::fs::FallocateFlags;
 
-use super::ledger::{Ledger, State};
 use super::report::UsageSample;
 use super::service::LEDGER_PATH;
 use super::verdict::{self, RoundRecord, Violation};
@@ -18,6 +17,7 @@ use super::workload::read_counter;
 use super::world::{Address, Device, VIP};
 use super::{ChaosTest, HarnessError};
 use crate::clock::{self, Mono};
+use crate::ledger::{Ledger, State};
 use crate::xml::{Element, Limits, parse};
 
 /// Time limit for the cluster to settle, in addition to the stop timeouts of its services.

@@ -17,7 +17,6 @@
 mod audit;
 mod faults;
 mod inject;
-mod ledger;
 mod operator;
 mod plan;
 mod report;

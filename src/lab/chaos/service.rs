@@ -16,9 +16,9 @@ use std::{env, thread};
 use clap::ValueEnum;
 
 use super::super::fence::{DEFAULT_DIR, isolation_marker};
-use super::ledger::{Entry, State, format_line};
 use super::world::Launcher;
 use crate::clock::{self, Mono};
+use crate::ledger::{Entry, State, format_line};
 
 /// Path of the ledger, on storage that all hosts share.
 pub(super) const LEDGER_PATH: &str = "/run/systole-lab/shared/ledger";

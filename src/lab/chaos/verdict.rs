@@ -12,8 +12,8 @@
 
 use std::collections::BTreeSet;
 
-use super::ledger::{Ledger, Run, Span, State};
 use super::world::{Constraint, Service, Shape, World};
+use crate::ledger::{Ledger, Run, Span, State};
 
 /// Interruptions that are less than this far apart count as one, because connections need time to
 /// recover.

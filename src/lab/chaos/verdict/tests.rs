@@ -2,9 +2,9 @@
 //! seconds.
 
 use super::*;
-use crate::chaos::ledger::{Entry, format_line};
 use crate::chaos::world::tests::generated;
 use crate::chaos::world::{Launcher, Resource};
+use crate::ledger::{Entry, format_line};
 
 use State::{Blocked, Promoted, Started};
 

@@ -12,8 +12,10 @@ const LIVENESS_US: u64 = 1_000_000;
 
 /// What a running service is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
+pub enum State {
+    /// It runs, and is not promoted.
     Started,
+    /// It runs in the promoted role.
     Promoted,
     /// Fabric fencing blocks its access to shared storage, so it cannot conflict with anything.
     Blocked,
@@ -21,7 +23,7 @@ pub(super) enum State {
 
 /// The content of a ledger line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Entry {
+pub enum Entry {
     /// The service was in this state.
     Tick(State),
     /// The service was asked to stop.
@@ -39,7 +41,7 @@ const KEYWORDS: [(Entry, &str); 5] = [
 ];
 
 /// Formats a ledger line, including its line break.
-pub(super) fn format_line(at_us: u64, host: &str, service: &str, run: u64, entry: Entry) -> String {
+pub fn format_line(at_us: u64, host: &str, service: &str, run: u64, entry: Entry) -> String {
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == entry);
     let (_, keyword) = keyword.expect("every entry has a keyword");
     format!("{at_us} {host} {service} {run} {keyword}\n")
@@ -47,25 +49,31 @@ pub(super) fn format_line(at_us: u64, host: &str, service: &str, run: u64, entry
 
 /// An interval during which a service was certainly in one state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Span {
-    pub(super) state: State,
-    pub(super) from_us: u64,
-    pub(super) until_us: u64,
+pub struct Span {
+    /// The state.
+    pub state: State,
+    /// Time of the first entry, in microseconds since boot.
+    pub from_us: u64,
+    /// Time of the last entry.
+    pub until_us: u64,
 }
 
 /// The history of one service process.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Run {
-    pub(super) host: String,
-    pub(super) service: String,
-    pub(super) spans: Vec<Span>,
+pub struct Run {
+    /// The host on which the process ran.
+    pub host: String,
+    /// The service's name.
+    pub service: String,
+    /// Its states, the oldest first.
+    pub spans: Vec<Span>,
     /// When the service was asked to stop.
-    pub(super) stopping_us: Option<u64>,
+    pub stopping_us: Option<u64>,
 }
 
 impl Run {
     /// Returns the service's state at `now_us`, or `None` if it no longer runs.
-    pub(super) fn state_at(&self, now_us: u64) -> Option<State> {
+    pub fn state_at(&self, now_us: u64) -> Option<State> {
         let last = self.spans.last()?;
         (last.until_us + LIVENESS_US >= now_us).then_some(last.state)
     }
@@ -73,15 +81,15 @@ impl Run {
 
 /// Summary of the ledger lines read so far.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub struct Ledger {
     runs: BTreeMap<(u64, String, String), Run>,
     /// Time and host of each stop that failed or hung.
-    pub(super) failed_stops: Vec<(u64, String)>,
+    pub(crate) failed_stops: Vec<(u64, String)>,
 }
 
 impl Ledger {
     /// Adds complete lines. Fails with the first malformed one.
-    pub(super) fn add_lines<'t>(&mut self, text: &'t str) -> Result<(), &'t str> {
+    pub fn add_lines<'t>(&mut self, text: &'t str) -> Result<(), &'t str> {
         text.lines()
             .try_for_each(|line| self.add_line(line).ok_or(line))
     }
@@ -121,18 +129,18 @@ impl Ledger {
     }
 
     /// Returns all runs, the oldest first.
-    pub(super) fn runs(&self) -> impl Iterator<Item = &Run> {
+    pub fn runs(&self) -> impl Iterator<Item = &Run> {
         self.runs.values()
     }
 
     /// Returns the runs that are still writing at `now_us`.
-    pub(super) fn live_runs(&self, now_us: u64) -> impl Iterator<Item = &Run> {
+    pub fn live_runs(&self, now_us: u64) -> impl Iterator<Item = &Run> {
         self.runs().filter(move |it| it.state_at(now_us).is_some())
     }
 
     /// Forgets everything but the current state of the live runs, so that the next audit sees only
     /// what happens from now on.
-    pub(super) fn forget_history(&mut self, now_us: u64) {
+    pub(crate) fn forget_history(&mut self, now_us: u64) {
         self.failed_stops.clear();
         self.runs.retain(|_, run| run.state_at(now_us).is_some());
         for run in self.runs.values_mut() {
