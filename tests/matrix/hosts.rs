@@ -70,8 +70,10 @@ impl Hosts {
         });
         let lab = lab.unwrap();
         lab.file_systems().unwrap();
-        let scripts = crate::source("host");
-        run_here(Command::new("cp").arg("-rL").arg(scripts).arg(SHARED));
+        fs::create_dir(SHARED).unwrap();
+        let scripts =
+            ["host/.", "../support/ipmi-bmc", "../support/systemd-host"].map(crate::source);
+        run_here(Command::new("cp").arg("-r").args(scripts).arg(SHARED));
         fs::write(Path::new(SHARED).join("ledger"), "").unwrap();
         for host in lab.names() {
             fs::create_dir_all(file(&host, "journal")).unwrap();
