@@ -10,7 +10,8 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use systole_lab::disk_freezer::StallTiming;
 use systole_lab::impairment::Impairment;
 use systole_lab::lab::{CLIENT, Job, Lab, LabConfig, Output};
+use systole_lab::ledger::Ledger;
 
 use crate::faults::Fault;
 
@@ -32,6 +34,30 @@ pub(crate) struct Hosts {
     pub(crate) lab: Lab,
     /// The systemd of each host that has been booted.
     inits: RefCell<BTreeMap<String, Job>>,
+}
+
+/// Follows the file to which the services write.
+pub(crate) struct LedgerFile {
+    file: File,
+    /// What has been read of a line that is still being written.
+    unparsed: String,
+}
+
+impl LedgerFile {
+    pub(crate) fn open() -> Self {
+        Self {
+            file: File::open(Path::new(SHARED).join("ledger")).unwrap(),
+            unparsed: String::new(),
+        }
+    }
+
+    /// Adds the lines that have been written since the last call.
+    pub(crate) fn read_into(&mut self, ledger: &mut Ledger) {
+        self.file.read_to_string(&mut self.unparsed).unwrap();
+        let complete = self.unparsed.rfind('\n').map_or(0, |at| at + 1);
+        ledger.add_lines(&self.unparsed[..complete]).unwrap();
+        self.unparsed.drain(..complete);
+    }
 }
 
 /// Runs a program on this machine, and panics if it fails.

@@ -46,6 +46,7 @@ mod pair;
 mod plan;
 mod restart;
 mod run;
+mod setup;
 mod situation;
 mod verdict;
 

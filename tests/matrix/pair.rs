@@ -3,11 +3,12 @@
 
 use std::net::Ipv4Addr;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::cell::{Activity, Cell, Fencing, Place, Sequel, Topology};
 use crate::faults;
 use crate::hosts::{COMMAND_LIMIT_S, Hosts};
+use crate::setup::within;
 
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 const BOTH: [&str; 2] = ["host1", "host2"];
@@ -66,23 +67,9 @@ pub(crate) fn cells() -> Vec<Cell> {
     cells.collect()
 }
 
-fn within(seconds: u64, condition: impl Fn() -> bool) -> bool {
-    let start = Instant::now();
-    while !condition() && start.elapsed().as_secs() < seconds {
-        sleep(Duration::from_millis(250));
-    }
-    condition()
-}
-
 /// Runs a cell and returns the violations.
 pub(crate) fn run(hosts: &Hosts, cell: Cell) -> Vec<String> {
-    let boot = || {
-        BOTH.iter().for_each(|it| hosts.boot(it));
-        assert!(
-            within(120, || BOTH.iter().all(|it| hosts.has_booted(it))),
-            "failed to boot"
-        );
-    };
+    let boot = || hosts.boot_all(&hosts.lab.names());
     let serves = |host| {
         within(30, || {
             hosts.lab.holders(ADDRESS) == [host] && hosts.answers(&ADDRESS.to_string())

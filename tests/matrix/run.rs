@@ -6,11 +6,8 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 use std::thread;
-use std::time::Duration;
 
 use regex::Regex;
 use systole_host::clock::boot_us;
@@ -18,14 +15,13 @@ use systole_lab::ledger::{Ledger, Run};
 
 use crate::cell::{Activity, Cell, Fencing, Place, Sequel, Topology};
 use crate::faults::Impact;
-use crate::hosts::{COMMAND_LIMIT_S, Hosts, SHARED, set_file};
+use crate::hosts::{Hosts, LedgerFile, SHARED, set_file};
+use crate::setup::{POLL, SETUP_LIMIT_S, note};
 use crate::situation::{HostSet, Situation};
 use crate::verdict::{self, SERVICES, is_serving};
 
 /// The virtual address.
 const ADDRESS: &str = "10.77.0.100";
-/// Time limit of each step of the setup, in seconds.
-const SETUP_LIMIT_S: u64 = 120;
 /// The bound on a recovery, in seconds. It allows for two operations that time out, or a degraded
 /// node, and then a fencing.
 const RECOVERY_LIMIT_S: u64 = 90;
@@ -39,7 +35,6 @@ const HOLD_S: u64 = 10;
 const STABLE_S: u64 = 4;
 /// How long a host stays off during the repair, in seconds. A fence agent must see it off.
 const BOOT_DELAY_S: u64 = 5;
-const POLL: Duration = Duration::from_millis(250);
 
 /// A cell in progress.
 pub(crate) struct CellRun<'a> {
@@ -47,9 +42,7 @@ pub(crate) struct CellRun<'a> {
     cell: Cell,
     situation: Situation,
     ledger: Ledger,
-    ledger_file: File,
-    /// What has been read of a line that is still being written.
-    unparsed: String,
+    ledger_file: LedgerFile,
     /// The service processes that ran before the fault and have not been found stopped.
     original: Vec<Run>,
     /// The findings of `crm doctor` before the fault.
@@ -65,11 +58,6 @@ pub(crate) struct CellRun<'a> {
 
 fn after_s(seconds: u64) -> u64 {
     boot_us() + seconds * 1_000_000
-}
-
-/// Prints an event with the time since boot, as in the journals and the ledger.
-fn note(event: &str) {
-    println!("[{:.1}] {event}", boot_us() as f64 / 1e6);
 }
 
 impl<'a> CellRun<'a> {
@@ -90,8 +78,7 @@ impl<'a> CellRun<'a> {
                 is_in_maintenance: false,
             },
             ledger: Ledger::default(),
-            ledger_file: File::open(Path::new(SHARED).join("ledger")).unwrap(),
-            unparsed: String::new(),
+            ledger_file: LedgerFile::open(),
             original: Vec::new(),
             usual_findings: BTreeSet::new(),
             judged_fencings: 0,
@@ -141,10 +128,7 @@ impl<'a> CellRun<'a> {
 
     /// Reads new ledger entries, and does what the hosts' firmware would.
     fn tick(&mut self) {
-        self.ledger_file.read_to_string(&mut self.unparsed).unwrap();
-        let complete = self.unparsed.rfind('\n').map_or(0, |at| at + 1);
-        self.ledger.add_lines(&self.unparsed[..complete]).unwrap();
-        self.unparsed.drain(..complete);
+        self.ledger_file.read_into(&mut self.ledger);
         self.hosts.finish_shutdowns();
         for host in &self.situation.members {
             if !self.is_repairing || self.hosts.lab.is_on(host) {
@@ -181,19 +165,6 @@ impl<'a> CellRun<'a> {
             thread::sleep(POLL * if is_met { 0 } else { 4 });
             is_met
         })
-    }
-
-    /// Repeats a command of the setup until it succeeds, and returns its output.
-    fn require(&mut self, host: &str, code: &str) -> String {
-        let mut last = None;
-        self.poll(SETUP_LIMIT_S, |run| {
-            let output = last.insert(run.hosts.shell(host, COMMAND_LIMIT_S, code));
-            output.code == 0
-        });
-        let output = last.unwrap();
-        let text = format!("{}{}", output.out, output.err);
-        assert_eq!(output.code, 0, "failed to run on {host}: {code}\n{text}");
-        output.out
     }
 
     /// Runs an operator's command, which may fail because of the fault.
@@ -256,47 +227,17 @@ impl<'a> CellRun<'a> {
 
     // --- Setup ---
 
-    fn boot(&mut self, hosts: &[String]) {
-        hosts.iter().for_each(|host| self.hosts.boot(host));
-        let have_booted = |run: &Self| hosts.iter().all(|it| run.hosts.has_booted(it));
-        assert!(self.wait(SETUP_LIMIT_S, have_booted), "failed to boot");
-    }
-
-    fn join_command(&self, host: &str, token: &str) -> String {
-        let token = token.split_whitespace().last().unwrap_or_default();
-        let address = self.hosts.lab.ip(host);
-        format!("systole join --if-needed --address {address} {token}")
-    }
-
-    /// Installs the cluster as the tutorial does, and returns its leader.
-    fn form_cluster(&mut self) -> String {
+    /// Boots the hosts, installs the cluster, and returns its leader.
+    fn form_cluster(&self) -> String {
         let names = self.hosts.lab.names();
         if self.cell.fault.dependency == "cgroups" {
             (names.iter()).for_each(|it| self.hosts.set_fault(it, &self.cell.fault, true));
         }
-        self.boot(&names);
+        self.hosts.boot_all(&names);
         note("booted");
-        self.require("host1", "systole init --if-needed --address 10.77.0.1");
-        for host in self.situation.members.clone().iter().skip(1) {
-            let is_witness = self.situation.witness.as_ref() == Some(host);
-            let role = if is_witness { "witness" } else { "voter" };
-            let token = self.require("host1", &format!("systole token --role {role}"));
-            self.require(host, &self.join_command(host, &token));
-        }
-        let (count, mut leader) = (self.situation.members.len(), None);
-        let is_formed = self.poll(SETUP_LIMIT_S, |run| {
-            let code = "systole crm cluster status --json";
-            let status = run.hosts.shell("host1", COMMAND_LIMIT_S, code).out;
-            let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
-            let more = &status["more"];
-            // Hosts join in the order of their names, and get their ids in that order.
-            leader = status["leader"].as_u64().map(|id| format!("host{id}"));
-            more["voters"].as_array().map(Vec::len) == Some(count)
-                && more["level"]["now"] == more["level"]["ours"]
-                && leader.is_some()
-        });
-        assert!(is_formed, "failed to form the cluster");
-        leader.unwrap()
+        let members = Vec::from_iter(self.situation.members.clone());
+        let witness = self.situation.witness.as_deref();
+        self.hosts.form_cluster(&members, witness)
     }
 
     /// Chooses the hosts that get the fault, and returns the one that runs the services.
@@ -368,14 +309,10 @@ impl<'a> CellRun<'a> {
                 text += &format!("{device} op start timeout=60s op monitor interval={interval}\n");
             }
         }
-        let lines: Vec<&str> = text.lines().map(str::trim).collect();
-        set_file(&Path::new(SHARED).join("cell.crm"), Some(&lines.join("\n")));
-        self.require(
-            "host1",
-            "systole crm -F configure load update /mnt/cell.crm",
-        );
+        self.hosts.load(&text);
         if self.cell.topology == Topology::Two {
-            self.require("host1", "systole crm cluster two-node on");
+            self.hosts
+                .require("host1", "systole crm cluster two-node on");
         }
         let is_home = |run: &Self| {
             SERVICES
@@ -387,7 +324,8 @@ impl<'a> CellRun<'a> {
             "the services did not start on {active}"
         );
         // A preference would move the services back, which is no fault but looks like one.
-        self.require("host1", "systole crm -F -w configure delete home home-db");
+        self.hosts
+            .require("host1", "systole crm -F -w configure delete home home-db");
         self.usual_findings = self
             .doctor("host1", SETUP_LIMIT_S)
             .expect("crm doctor failed");
@@ -403,7 +341,7 @@ impl<'a> CellRun<'a> {
             Activity::LongStart => "start",
             Activity::LongStop => "stop",
             Activity::Maintenance => {
-                self.require(
+                self.hosts.require(
                     "host1",
                     "systole crm -w configure property maintenance-mode=true",
                 );
@@ -413,7 +351,8 @@ impl<'a> CellRun<'a> {
             _ => return,
         };
         set_file(&Path::new(SHARED).join("long-held"), Some(""));
-        self.require("host1", &format!("systole crm resource {action} long"));
+        self.hosts
+            .require("host1", &format!("systole crm resource {action} long"));
         let has_begun = |_: &Self| Path::new(SHARED).join("long-begun").exists();
         assert!(
             self.wait(SETUP_LIMIT_S, has_begun),
@@ -436,7 +375,7 @@ impl<'a> CellRun<'a> {
             members.iter().for_each(|it| self.hosts.power_off(it));
             self.original.clear();
             set_file(&hold, Some(""));
-            self.boot(&members);
+            self.hosts.boot_all(&members);
         }
         note("fault begins");
         for host in &self.situation.targets {
@@ -473,7 +412,7 @@ impl<'a> CellRun<'a> {
                 let newcomer = self.hosts.lab.names().pop().unwrap();
                 let token = self.hosts.shell(&self.console(), 20, "systole token");
                 if token.code == 0 {
-                    self.attempt(&newcomer, &self.join_command(&newcomer, &token.out));
+                    self.attempt(&newcomer, &self.hosts.join_command(&newcomer, &token.out));
                 }
             }
             Activity::Removal => {
