@@ -3,17 +3,18 @@
 //! ```text
 //! lab host (network, power, disk) -> host/boot -> systemd -> systole.service
 //! fence_ipmilan -> ipmi_sim on the lab's client -> host/chassis -> the lab's power switch
+//! fence_hook -> host/switch -> the lab's power switch
 //! ```
 //!
 //! All hosts see the directory [`SHARED`] as `/mnt`. It has the scripts of `host/`, the ledger, and
 //! a directory for each host.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use systole_lab::disk_freezer::StallTiming;
@@ -26,14 +27,14 @@ use crate::faults::Fault;
 pub(crate) const SHARED: &str = "/run/systole-lab/shared";
 /// Time limit of a command, in seconds.
 pub(crate) const COMMAND_LIMIT_S: u64 = 60;
-/// Longer than any cell.
+/// Longer than any test.
 const FOREVER_MS: u64 = 3_600_000;
 
-/// The machines of one cell.
+/// The machines of one cell or scenario.
 pub(crate) struct Hosts {
     pub(crate) lab: Lab,
     /// The systemd of each host that has been booted.
-    inits: RefCell<BTreeMap<String, Job>>,
+    inits: Mutex<BTreeMap<String, Job>>,
 }
 
 /// Follows the file to which the services write.
@@ -81,8 +82,10 @@ pub(crate) fn set_file(path: &Path, content: Option<&str>) {
 }
 
 impl Hosts {
-    /// Creates the machines. They have power, but have not booted.
-    pub(crate) fn new(count: u8, image: &Path) -> Self {
+    /// Creates the machines. They have power, but have not booted. The power switch acts on a
+    /// request after `fence_delay`.
+    pub(crate) fn new(count: u8, fence_delay: Duration) -> Self {
+        let image = std::env::var_os(crate::IMAGE).unwrap();
         // An overlay cannot have a layer inside another one, so the image is copied to `/run`.
         let copy = Path::new(SHARED).with_file_name("image");
         fs::create_dir_all(copy.parent().unwrap()).unwrap();
@@ -90,7 +93,7 @@ impl Hosts {
         let lab = Lab::build(LabConfig {
             hosts: count,
             program: copy.join("usr/sbin/systole"),
-            fence_delay: Duration::ZERO,
+            fence_delay,
             service_network: false,
             disks: Some("/run/disks".into()),
         });
@@ -101,10 +104,12 @@ impl Hosts {
             ["host/.", "../support/ipmi-bmc", "../support/systemd-host"].map(crate::source);
         run_here(Command::new("cp").arg("-r").args(scripts).arg(SHARED));
         fs::write(Path::new(SHARED).join("ledger"), "").unwrap();
+        let socket = "switch.sock";
+        fs::hard_link(lab.dir().join(socket), Path::new(SHARED).join(socket)).unwrap();
         for host in lab.names() {
             fs::create_dir_all(file(&host, "journal")).unwrap();
         }
-        let inits = RefCell::default();
+        let inits = Mutex::default();
         Self { lab, inits }
     }
 
@@ -117,7 +122,7 @@ impl Hosts {
         set_file(&file(host, "power"), Some(""));
         let script = format!("{SHARED}/boot");
         let init = self.lab.start(host, "console", &[&script], &[]).unwrap();
-        self.inits.borrow_mut().insert(host.to_owned(), init);
+        self.inits.lock().unwrap().insert(host.to_owned(), init);
     }
 
     pub(crate) fn has_booted(&self, host: &str) -> bool {
@@ -133,7 +138,7 @@ impl Hosts {
 
     /// Cuts the power of the hosts whose systemd has halted.
     pub(crate) fn finish_shutdowns(&self) {
-        for (host, init) in self.inits.borrow().iter() {
+        for (host, init) in self.inits.lock().unwrap().iter() {
             if self.lab.is_on(host) && !self.lab.is_running(init) {
                 self.power_off(host);
             }
@@ -152,7 +157,7 @@ impl Hosts {
         )
     }
 
-    /// Returns the hosts that a BMC has been told to power off.
+    /// Returns the hosts that the power switch has been told to power off.
     pub(crate) fn fenced(&self) -> Vec<String> {
         let log = self.lab.switch_log().into_iter();
         let target = |(_, line): (u64, String)| {
@@ -162,6 +167,12 @@ impl Hosts {
         log.filter_map(target).collect()
     }
 
+    /// Whether the power switch has completed such a request.
+    pub(crate) fn has_completed_fencing(&self) -> bool {
+        let log = self.lab.switch_log();
+        log.iter().any(|(_, line)| line.ends_with("has no power"))
+    }
+
     /// Runs shell code on a host. Fails like a command if the host is off.
     pub(crate) fn shell(&self, host: &str, limit_s: u64, code: &str) -> Output {
         let enter = format!("{SHARED}/enter");
@@ -169,7 +180,7 @@ impl Hosts {
     }
 
     /// Runs a program in a lab host, outside the namespaces of its systemd.
-    fn run_beside(&self, host: &str, limit_s: u64, argv: &[&str]) -> Output {
+    pub(crate) fn run_beside(&self, host: &str, limit_s: u64, argv: &[&str]) -> Output {
         let limit = Duration::from_secs(limit_s + 5);
         let output = self.lab.run(host, argv, &[], limit);
         output.unwrap_or_else(|e| Output {
@@ -258,9 +269,11 @@ impl Hosts {
         }
     }
 
-    /// Writes the journals, the ledger and the other logs to a directory.
-    pub(crate) fn save_logs(&self, dir: &Path) {
-        fs::create_dir_all(dir).unwrap();
+    /// Writes the journals, the ledger and the other logs to this test's directory.
+    pub(crate) fn save_logs(&self) {
+        let dir = crate::log_dir(&std::env::var(crate::CELL).unwrap());
+        println!("logs: {}", dir.display());
+        fs::create_dir_all(&dir).unwrap();
         for host in self.lab.names() {
             let mut journal = Command::new("journalctl");
             journal.args(["-o", "short-monotonic", "-D"]);

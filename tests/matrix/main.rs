@@ -4,17 +4,18 @@
 //!
 //! | Variable | Effect |
 //! |---|---|
-//! | `SYSTOLE_MATRIX=all` | Runs the pairwise-covering list |
+//! | `SYSTOLE_MATRIX=all` | Runs the pairwise-covering list, and the [`scenarios`] |
 //! | `SYSTOLE_MATRIX=sample` | Runs a sample of it, as the gate does |
 //! | `SYSTOLE_MATRIX_SEED` | Selects another list |
-//! | `SYSTOLE_MATRIX_LOGS` | Directory for the logs of cells with a fault |
+//! | `SYSTOLE_MATRIX_LOGS` | Directory for the logs of tests that fail |
 //! | `SYSTOLE_PACKAGES` | Directory with the Debian packages; by default this build is packaged |
 //!
 //! Without `SYSTOLE_MATRIX` or a filter, only the tests of the harness run.
 //!
-//! The full name of any meaningful cell runs that cell, even if it is not in the list. Cells need
-//! root, cgroup v2, loop devices, `/dev/net/tun` and [`PROGRAMS`]. Without them they are reported
-//! as ignored; with `CI=true`, that is a failure.
+//! The full name of any meaningful cell runs that cell, even if it is not in the list, and a filter
+//! that starts with `scenario::` runs those scenarios. Both need root, cgroup v2, loop devices,
+//! `/dev/net/tun` and [`PROGRAMS`]. Without them they are reported as ignored; with `CI=true`, that
+//! is a failure.
 
 #![allow(
     clippy::print_stdout,
@@ -28,6 +29,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 use std::{env, fs, io};
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
@@ -46,11 +48,12 @@ mod pair;
 mod plan;
 mod restart;
 mod run;
+mod scenarios;
 mod setup;
 mod situation;
 mod verdict;
 
-/// These variables tell a child process its cell, and the image of its hosts.
+/// These variables tell a child process its test, and the image of its hosts.
 const CELL: &str = "SYSTOLE_MATRIX_CELL";
 const IMAGE: &str = "SYSTOLE_MATRIX_IMAGE";
 /// A child process prints this before each violation.
@@ -119,9 +122,14 @@ fn outside() -> ExitCode {
         None => {
             let list = plan::covering(seed);
             trials = self_tests(list.clone());
-            let matrix = Arc::clone(&matrix);
-            trials.push(Trial::ignorable_test(restart::NAME, move || {
-                matrix.run_restart_test()
+            let mut names = vec![restart::NAME.to_owned()];
+            let filter = arguments.filter.as_deref().unwrap_or_default();
+            if selection.as_deref() == Some("all") || filter.starts_with(scenarios::PREFIX) {
+                names.extend(scenarios::all().into_iter().map(|it| it.name));
+            }
+            trials.extend(names.into_iter().map(|name| {
+                let matrix = Arc::clone(&matrix);
+                Trial::ignorable_test(name.clone(), move || matrix.run_scripted(&name))
             }));
             let generated = list.len() + pair::cells().len();
             match selection.as_deref() {
@@ -169,6 +177,7 @@ fn self_tests(list: Vec<Cell>) -> Vec<Trial> {
             "expectations_follow_the_guarantees",
             Box::new(situation::check),
         ),
+        test("scenarios_have_distinct_names", Box::new(scenarios::check)),
         test("the_ledger_shows_violations", Box::new(verdict::check)),
     ]
 }
@@ -222,17 +231,23 @@ impl Matrix {
 
     /// Runs a test in a child process. Returns whether it completed, and its output.
     fn run_child(&self, name: &str) -> io::Result<(bool, String)> {
+        drop(fs::remove_dir_all(log_dir(name)));
         let mut child = Command::new(env::current_exe()?);
         let output = child.env(CELL, name).env(IMAGE, self.image()).output()?;
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let dir = log_dir(name);
+        if dir.exists() {
+            fs::write(dir.join("timeline"), &text)?;
+        }
         Ok((output.status.success(), text))
     }
 
-    fn run_restart_test(&self) -> Result<Completion, Failed> {
+    /// Runs a test that makes its own assertions.
+    fn run_scripted(&self, name: &str) -> Result<Completion, Failed> {
         if let Some(ignored) = self.ignored() {
             return Ok(ignored);
         }
-        match self.run_child(restart::NAME)? {
+        match self.run_child(name)? {
             (true, _) => Ok(Completion::Completed),
             (false, text) => Err(text.into()),
         }
@@ -264,9 +279,6 @@ impl Matrix {
                 .new_faults
                 .push(format!("{cell}: the cell did not complete"));
         }
-        if let Some(dir) = log_dir(&cell).filter(|it| it.exists()) {
-            fs::write(dir.join("timeline"), &text)?;
-        }
         match tally.new_faults.len() == new_before {
             true => Ok(Completion::Completed),
             false => Err(text.into()),
@@ -274,21 +286,27 @@ impl Matrix {
     }
 }
 
-fn log_dir(cell: &Cell) -> Option<PathBuf> {
-    env::var_os("SYSTOLE_MATRIX_LOGS").map(|dir| Path::new(&dir).join(cell.to_string()))
+/// Returns the directory for the logs of a test that has failed.
+fn log_dir(name: &str) -> PathBuf {
+    let default = || Path::new(env!("CARGO_TARGET_TMPDIR")).join("matrix");
+    let all = env::var_os("SYSTOLE_MATRIX_LOGS").map_or_else(default, PathBuf::from);
+    all.join(name.replace("::", "."))
 }
 
 fn inside(name: &str) -> ExitCode {
     if let NamespaceSide::Outside(code) = enter_namespaces().unwrap() {
         return ExitCode::from(code);
     }
-    let image = PathBuf::from(env::var_os(IMAGE).unwrap());
     if name == restart::NAME {
-        restart::run(&Hosts::new(1, &image));
+        restart::run(&Hosts::new(1, Duration::ZERO));
+        return ExitCode::SUCCESS;
+    }
+    if let Some(scenario) = scenarios::all().into_iter().find(|it| it.name == name) {
+        (scenario.run)();
         return ExitCode::SUCCESS;
     }
     let cell = Cell::parse(name).unwrap();
-    let hosts = Hosts::new(cell.hosts(), &image);
+    let hosts = Hosts::new(cell.hosts(), Duration::ZERO);
     let result = catch_unwind(AssertUnwindSafe(|| match cell.topology {
         cell::Topology::Pair => pair::run(&hosts, cell),
         _ => run::CellRun::run(&hosts, cell),
@@ -297,12 +315,7 @@ fn inside(name: &str) -> ExitCode {
         println!("{VIOLATION}{violation}");
     }
     if !result.as_ref().is_ok_and(Vec::is_empty) {
-        let default = Path::new(env!("CARGO_TARGET_TMPDIR"))
-            .join("matrix")
-            .join(name);
-        let dir = log_dir(&cell).unwrap_or(default);
-        hosts.save_logs(&dir);
-        println!("logs: {}", dir.display());
+        hosts.save_logs();
     }
     ExitCode::from(u8::from(result.is_err()))
 }

@@ -16,7 +16,7 @@ use systole_lab::ledger::{Ledger, Run};
 use crate::cell::{Activity, Cell, Fencing, Place, Sequel, Topology};
 use crate::faults::Impact;
 use crate::hosts::{Hosts, LedgerFile, SHARED, set_file};
-use crate::setup::{POLL, SETUP_LIMIT_S, note};
+use crate::setup::{POLL, SETUP_LIMIT_S, load_command, note};
 use crate::situation::{HostSet, Situation};
 use crate::verdict::{self, SERVICES, is_serving};
 
@@ -309,7 +309,7 @@ impl<'a> CellRun<'a> {
                 text += &format!("{device} op start timeout=60s op monitor interval={interval}\n");
             }
         }
-        self.hosts.load(&text);
+        self.hosts.require("host1", load_command(&text));
         if self.cell.topology == Topology::Two {
             self.hosts
                 .require("host1", "systole crm cluster two-node on");

@@ -29,6 +29,13 @@ pub(crate) fn within(limit_s: u64, mut condition: impl FnMut() -> bool) -> bool 
     true
 }
 
+/// Saves a configuration, whose lines may be indented, and returns the command that loads it.
+pub(crate) fn load_command(text: &str) -> &'static str {
+    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    set_file(&Path::new(SHARED).join("load.crm"), Some(&lines.join("\n")));
+    "systole crm -F configure load update /mnt/load.crm"
+}
+
 impl Hosts {
     /// Repeats a command until it succeeds, and returns its output.
     pub(crate) fn require(&self, host: &str, code: &str) -> String {
@@ -82,15 +89,5 @@ impl Hosts {
         });
         assert!(is_formed, "failed to form the cluster");
         leader.unwrap()
-    }
-
-    /// Adds to the configuration. The lines may be indented.
-    pub(crate) fn load(&self, text: &str) {
-        let lines: Vec<&str> = text.lines().map(str::trim).collect();
-        set_file(&Path::new(SHARED).join("load.crm"), Some(&lines.join("\n")));
-        self.require(
-            "host1",
-            "systole crm -F configure load update /mnt/load.crm",
-        );
     }
 }

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -IS
-"""A service that appends its state to the ledger ten times a second. After SIGTERM it writes for another second."""
+"""writer.py SERVICE [detached]: a service that appends its state to the ledger every 40 ms.
+
+After SIGTERM it writes for another second. A detached one dies from that signal, and exits at once after SIGUSR1.
+"""
 
 import contextlib
 import os
@@ -7,11 +10,11 @@ import signal
 import sys
 import time
 
-FLUSH_US = 1_000_000
+STOP_SIGNAL, FLUSH_US = (signal.SIGUSR1, 0) if "detached" in sys.argv[2:] else (signal.SIGTERM, 1_000_000)
 
 service = sys.argv[1]
 ledger = os.open("/mnt/ledger", os.O_WRONLY | os.O_APPEND)
-signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+signal.pthread_sigmask(signal.SIG_BLOCK, [STOP_SIGNAL])
 # On a loaded machine, a late write would look like an outage.
 with contextlib.suppress(OSError):
     os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))
@@ -41,7 +44,7 @@ while True:
     record(at_us, before)
     if exit_us is not None and at_us >= exit_us:
         break
-    if signal.sigtimedwait([signal.SIGTERM], 0.1) and exit_us is None:
+    if signal.sigtimedwait([STOP_SIGNAL], 0.04) and exit_us is None:
         at_us = now_us()
         exit_us = at_us + FLUSH_US
         record(at_us, "stopping")
