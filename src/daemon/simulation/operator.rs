@@ -3,6 +3,10 @@
 
 mod state;
 
+use std::sync::Arc;
+
+use futures_util::future::join;
+
 pub(super) use self::state::{Operator, OperatorCommand, OperatorTask};
 use super::network::NetMessage;
 use super::node::{Standing, node_index};
@@ -291,27 +295,37 @@ impl World {
         let id = self.nodes[target].id;
         self.operator.has_changed_voters = true;
         self.spawn(n, |raft| async move {
-            remove_member(&raft, id).await?;
+            let state = check_removal(&raft, id).await?;
+            let removal = raft::remove_vote(&raft, &state, id, VoteRemoval::Remove);
+            removal.await.ok()?;
             None
         });
     }
 
-    /// Two-node mode may then begin while Raft is still changing its voters.
+    /// Turns two-node mode on right behind the removal, before Raft has changed its voters.
     fn shrink(&mut self, n: usize, lost: usize) {
         let (id, state) = (self.nodes[lost].id, &self.nodes[n].view.state);
         let entry = coordinator::state_of(&state.cib, id);
-        if entry.is_some_and(|it| it.get("expected") != Some("down") && !it.has("proof")) {
+        let is_proven =
+            entry.is_none_or(|it| it.get("expected") == Some("down") || it.has("proof"));
+        if !is_proven || !self.nodes[n].view.leadership.mine {
             return;
         }
         self.operator.has_changed_voters = true;
         (self.faults.from, self.faults.to) = (self.now, self.now + SHRINK_FAULTS_MS);
         self.spawn(n, |raft| async move {
-            if raft.local().members.contains_key(&id) {
-                remove_member(&raft, id).await?;
-            }
-            raft.change(ClusterChange::TwoNode { on: true })
-                .await
-                .ok()?;
+            let is_member = raft.local().members.contains_key(&id);
+            let checked = match is_member {
+                true => Some(check_removal(&raft, id).await?),
+                false => None,
+            };
+            let removal = async {
+                raft::remove_vote(&raft, checked.as_ref()?, id, VoteRemoval::Remove)
+                    .await
+                    .ok()
+            };
+            // The task is repeated if a write fails.
+            let _ = join(removal, raft.change(ClusterChange::TwoNode { on: true })).await;
             None
         });
     }
@@ -355,11 +369,11 @@ impl World {
     }
 }
 
-async fn remove_member(raft: &raft::Raft, id: NodeId) -> Option<()> {
+/// Makes the checks of `crm cluster remove`, and returns the state in which they have passed.
+async fn check_removal(raft: &raft::Raft, id: NodeId) -> Option<Arc<raft::State>> {
     raft.barrier().await.ok()?;
     removal::check_stopped(raft, id, "").await.ok()?;
     let state = raft.barrier().await.ok()?;
     raft.check_majority_without(&state, id).await.ok()?;
-    let removal = raft::remove_vote(raft, &state, id, VoteRemoval::Remove);
-    removal.await.ok().map(drop)
+    Some(state)
 }
