@@ -1,6 +1,7 @@
 //! What a scenario's cluster runs, and what is done to it.
 
 use std::process::Command;
+use std::thread;
 
 use super::cluster::{ALL, Cluster, Device, H1, H2, H3, Host, Nodes, WAIT_S, need, sleep};
 use crate::hosts::{file, run_here, set_file};
@@ -143,11 +144,16 @@ impl Cluster {
         }
     }
 
-    /// Asks all daemons to shut down. Does not wait.
+    /// Asks all daemons to shut down, and does not wait. If they were asked in turn on a loaded
+    /// machine, the first could be gone before the last is asked.
     pub(super) fn stop_all(&self) {
-        for host in self.hosts.lab.names() {
-            self.run(&host, "systemctl stop --no-block systole");
-        }
+        note("stopping all daemons");
+        let hosts = &self.hosts;
+        thread::scope(|scope| {
+            for host in hosts.lab.names() {
+                scope.spawn(move || hosts.require(&host, "systemctl stop --no-block systole"));
+            }
+        });
     }
 
     #[track_caller]
