@@ -206,7 +206,7 @@ impl Matrix {
     /// Returns the result of a test that boots hosts, if it is not to run.
     fn ignored(&self) -> Option<Completion> {
         if !self.is_selected {
-            return Some(Completion::ignored_with(".ci/matrix runs it"));
+            return Some(Completion::ignored_with(".ci/hosts runs it"));
         }
         let why = format!("the failure matrix needs {}", unmet_requirement()?);
         fixtures::require(false, &why);

@@ -23,6 +23,7 @@ mod balance_status;
 mod blocked_ports;
 mod bundles;
 mod certificates;
+mod chaos;
 mod clients;
 mod cluster;
 mod connections;
@@ -49,7 +50,6 @@ mod paths;
 mod readiness;
 mod recovery;
 mod remote;
-mod remote_chaos;
 mod report;
 mod rest_api;
 mod runner;
@@ -127,7 +127,7 @@ fn scenarios() -> Vec<Scenario> {
         remote::SCENARIOS,
         bundles::SCENARIOS,
         certificates::SCENARIOS,
-        remote_chaos::SCENARIOS,
+        chaos::SCENARIOS,
         metrics::SCENARIOS,
         outages::SCENARIOS,
         masking::SCENARIOS,

@@ -103,12 +103,9 @@ class Cluster:
 
     def __init__(self, preparation, roles=("voter",) * 3, kind=Host):
         self.hosts = [kind(f"host{n + 1}") for n in range(len(roles))]
-        self.workers = [host.name for host, role in zip(self.hosts, roles) if role not in ("witness", "remote")]
+        self.workers = [host.name for host, role in zip(self.hosts, roles) if role != "witness"]
         for host, role in zip(self.hosts, roles):
             host.run(preparation)
-            if role == "remote":
-                host.run("systole remote join " + self.token(f"--remote {host.name}"))
-                continue
             command = "init" if host is self.any else "join " + self.token(f"--role {role}")
             host.run(f"systole {command} --name {host.name} --address {host.address}")
             need("the daemon", lambda: self.any.succeeds("systole token"))
