@@ -47,10 +47,13 @@ def remove(life):
     if not life.command(f"crm service remove {NAME}"):
         return Expected()
     life.is_managed = False
+    within(6, lambda: all(inventory(it) == life.inventories[it.name] for it in life.hosts), 3)
     for host in life.hosts:
-        before = life.inventories[host.name]
-        if not within(10, lambda host=host, before=before: inventory(host) == before, 1):
-            life.fault("removal", f"{host.name} differs: {summary(' '.join(sorted(inventory(host) ^ before)))}")
+        differences = sorted(inventory(host) ^ life.inventories[host.name])
+        if cgroups := [it for it in differences if it.startswith("/sys/fs/cgroup")]:
+            life.fault("leak", f"{host.name} keeps {summary(' '.join(cgroups))}")
+        if others := [it for it in differences if it not in cgroups]:
+            life.fault("removal", f"{host.name} differs: {summary(' '.join(others))}")
         host.run(f"systemctl start {life.row.units}", check=False)
         if not within(life.allowance(), lambda host=host: life.watch.serves(host)):
             life.fault("removal", f"systemd cannot start the service on {host.name}")
@@ -90,7 +93,7 @@ def restart(life):
         if sockets & life.watch.sockets(life.row.port):
             life.fault("command", "the service was not restarted")
         elif life.await_answer(life.allowance()) and not life.watch.serves(owner):
-            life.fault("command", f"the restart has moved the service away from {owner.name}")
+            life.fault("moved", f"the restart has moved the service away from {owner.name}")
     return Expected(life.allowance(stops=1))
 
 
@@ -126,7 +129,7 @@ def lose_node(life, cut):
     expected = Expected(life.allowance(wait_s), victim=host.name, opens_problem=True)
     cut(host)
     time.sleep(1)
-    if not life.await_answer(life.allowance(min(wait_s, LONGEST_WAIT_S))):
+    if not life.await_answer(life.allowance(wait_s) if wait_s <= LONGEST_WAIT_S else LONGEST_WAIT_S):
         if life.service(witness).get("state") == "running":
             life.fault("status", "the service is said to run while it is down")
         if wait_s > LONGEST_WAIT_S:
@@ -181,9 +184,9 @@ def stop_all(life):
         if any(it.is_on for it in life.hosts):
             time.sleep(BOOT_INTERVAL_S)
         life.boot(host)
-    if not life.await_nodes(30):
-        stopped = [it.name for it in life.hosts if not it.succeeds("systemctl is-active systole")]
-        life.fault("down", f"the cluster has not formed; no daemon runs on {' and '.join(stopped) or 'no node'}")
+    stopped = [it.name for it in life.hosts if not it.succeeds("systemctl is-system-running --wait; systemctl is-active systole")]
+    if stopped or not life.await_nodes():
+        life.fault("down", "the cluster has not formed" + "".join(f"; no daemon runs on {it}" for it in stopped))
         life.repair()
     life.command("crm cluster start --all")
     return Expected(outage_s=None, spares_bystander=False)

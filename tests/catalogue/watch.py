@@ -38,7 +38,7 @@ class Client:
 
     def __init__(self, request):
         self.results = []
-        repeat(lambda: self.results.append((time.monotonic(), request())), 0.5)
+        repeat(lambda: self.results.append((time.monotonic(), request())), 1)
 
     def since(self, began):
         return [it for it in self.results if it[0] > began]
@@ -71,7 +71,7 @@ class Watch:
         self.outsider = None
         self.overlaps = []
         self.client, self.bystander = Client(lambda: self.request(ADDRESS)), Client(ask_bystander)
-        repeat(self.note_overlap, 0.2)
+        repeat(self.note_overlap, 0.3)
 
     def request(self, address):
         command = ["timeout", "-sKILL", str(REQUEST_TIMEOUT_S), "chroot", self.client_root, "sh", "-c", self.row.client]
