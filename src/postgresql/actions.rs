@@ -8,6 +8,7 @@ use systole_core::terms::OcfExit;
 use systole_host::ocf::{self, Env, OcfError};
 use systole_host::process::{ProcessSpec, nss};
 
+use crate::clean_stop::CleanStop;
 use crate::config::Upstream;
 use crate::instance::{Instance, describe_exit, score};
 use crate::params::{Params, Paths, REBUILD_ACTION, SOCKET_DIR};
@@ -34,7 +35,7 @@ pub(crate) fn run(action: &str, env: &Env) -> std::result::Result<OcfExit, OcfEr
     }
     account::switch_to(&user).map_err(OcfError::error)?;
     let done = match action {
-        "stop" => stop(id, &paths, limit),
+        "stop" => stop(id, (&paths, params.ok()), limit),
         "demote" => demote(id, (&paths, params.ok()), limit),
         "monitor" => return monitor(env, &paths, params.ok()),
         "validate-all" => return validate(env, params?),
@@ -130,9 +131,23 @@ fn start(id: &str, params: Params) -> Result<()> {
     reconcile(id, params)
 }
 
-fn stop(id: &str, paths: &Paths, limit: Duration) -> Result<()> {
-    rebuild::kill(paths);
+/// Stops the server, so that a primary can resume without a recovery.
+fn stop_server((paths, params): (&Paths, Option<Params>), limit: Duration) -> Result<()> {
+    let runtime = state::load::<Runtime>(&Runtime::path(paths)).unwrap_or_default();
+    let is_primary =
+        runtime.is_some_and(|it| it.is_promoted) && server::postmaster(paths).is_some();
     server::stop(paths, limit)?;
+    let server = params
+        .filter(|_| is_primary)
+        .map(|it| Server::new(it, None));
+    // Without the note, the next start is a recovery. That must not fail a stop.
+    drop(server.map(|it| CleanStop::note(&it?)));
+    Ok(())
+}
+
+fn stop(id: &str, (paths, params): (&Paths, Option<Params>), limit: Duration) -> Result<()> {
+    rebuild::kill(paths);
+    stop_server((paths, params), limit)?;
     // The cluster deletes the attributes of a node that it has lost.
     drop(cluster::withdraw(id));
     state::remove_dir(&paths.run)
@@ -151,7 +166,7 @@ fn promote(id: &str, params: Params, limit: Duration) -> Result<()> {
 /// Stops the server. It starts again as a standby when another node is to be promoted.
 fn demote(id: &str, (paths, params): (&Paths, Option<Params>), limit: Duration) -> Result<()> {
     let announce = || {
-        let mut instance = Instance::open(id, params?).ok()?;
+        let mut instance = Instance::open(id, params.clone()?).ok()?;
         // The standbys must not take the end of their connection for a fault of their own.
         let own = instance
             .cluster
@@ -164,7 +179,7 @@ fn demote(id: &str, (paths, params): (&Paths, Option<Params>), limit: Duration) 
             .ok()
     };
     announce();
-    server::stop(paths, limit)?;
+    stop_server((paths, params), limit)?;
     fs::create_dir_all(&paths.run).context(format_args!("create {}", paths.run.display()))?;
     state::store(&Runtime::path(paths), &Runtime::default())
 }
@@ -211,7 +226,7 @@ fn prepare_for_election(mut instance: Instance, candidate: &str) -> Result<()> {
     let was_primary = instance
         .marker
         .as_ref()
-        .is_some_and(|it| it.phase == Phase::Primary);
+        .is_some_and(|it| it.phase == Phase::Primary || it.stopped_at.is_some());
     let is_asked = was_primary && candidate.trim() != instance.cluster.me.name;
     match is_asked && !rebuild::is_running(instance.paths())? {
         true => instance.launch_standby(),

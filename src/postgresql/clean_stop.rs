@@ -1,9 +1,10 @@
 //! A primary that was stopped cleanly. It is promoted again without a recovery, which would empty
 //! its unlogged tables, so it stays stopped until the cluster has chosen a primary.
 
+use crate::Result;
 use crate::instance::Instance;
 use crate::record::{Lsn, Record};
-use crate::server;
+use crate::server::{self, Server};
 use crate::state::{Marker, Phase};
 use crate::timeline::parse_lsn;
 
@@ -23,28 +24,43 @@ impl CleanStop {
             && !server::is_standby(paths)
             && !paths.data().join("recovery.signal").exists();
         let marker = instance.marker.as_ref().filter(|_| is_stopped)?;
-        // The start as a standby reports a damaged control file, and repairs it.
-        let control = instance.server.control_data(&paths.data());
-        let control = control.unwrap_or_default();
-        let read = || {
-            (control.get("Database cluster state")? == "shut down").then_some(())?;
-            Some(Self {
-                system_id: control.get("Database system identifier")?.clone(),
-                timeline: control
-                    .get("Latest checkpoint's TimeLineID")?
-                    .parse()
-                    .ok()?,
-                checkpoint: parse_lsn(control.get("Latest checkpoint location")?)?,
-            })
-        };
         let (node, record) = (&instance.cluster.me.name, instance.cluster.record.as_ref());
-        read().filter(|it| it.may_resume(node, marker, record))
+        Self::read(&instance.server).filter(|it| it.may_resume(node, marker, record))
+    }
+
+    /// A control file that cannot be read is left to the start as a standby, which repairs it.
+    fn read(server: &Server) -> Option<Self> {
+        let control = server.control_data(&server.params.paths.data()).ok()?;
+        (control.get("Database cluster state")? == "shut down").then_some(())?;
+        Some(Self {
+            system_id: control.get("Database system identifier")?.clone(),
+            timeline: control
+                .get("Latest checkpoint's TimeLineID")?
+                .parse()
+                .ok()?,
+            checkpoint: parse_lsn(control.get("Latest checkpoint location")?)?,
+        })
+    }
+
+    /// Notes where the primary that the agent has just stopped has ended, if it did so cleanly.
+    pub(crate) fn note(server: &Server) -> Result<()> {
+        let paths = &server.params.paths;
+        let Some((marker, stop)) = Marker::load(paths)?.zip(Self::read(server)) else {
+            return Ok(());
+        };
+        let stopped_at = Some(stop.checkpoint);
+        Marker {
+            stopped_at,
+            ..marker
+        }
+        .save(paths)
     }
 
     /// Whether the directory has the whole history of the database, as far as the record can tell.
     fn may_resume(&self, node: &str, marker: &Marker, record: Option<&Record>) -> bool {
         let was_primary = match marker.phase {
-            Phase::Primary | Phase::Elected => true,
+            // Any other checkpoint is that of a restored copy, or of a run by hand.
+            Phase::Primary | Phase::Elected => marker.stopped_at == Some(self.checkpoint),
             Phase::Standby => marker.term == 0,
             Phase::Forked | Phase::Rewinding | Phase::Inconsistent => false,
         };
@@ -52,8 +68,6 @@ impl CleanStop {
             && record.is_none_or(|it| {
                 (it.primary.as_str(), it.term) == (node, marker.term)
                     && (&it.system_id, it.timeline) == (&self.system_id, self.timeline)
-                    // An earlier checkpoint is that of a restored copy.
-                    && self.checkpoint >= it.first_position
             })
     }
 }
@@ -69,7 +83,11 @@ mod tests {
             timeline,
             checkpoint,
         };
-        let marker = |term, phase| Marker { term, phase };
+        let marker = |term, phase| Marker {
+            term,
+            phase,
+            stopped_at: Some(600),
+        };
         let record = Record {
             system_id: "1".into(),
             version: "15".into(),
@@ -81,9 +99,12 @@ mod tests {
             abandoned: Vec::new(),
         };
         let (record, primary) = (Some(&record), marker(3, Phase::Primary));
-        assert!(stop(2, 500).may_resume("p", &primary, record));
-        assert!(!stop(2, 500).may_resume("a", &primary, record));
-        assert!(!stop(2, 499).may_resume("p", &primary, record));
+        assert!(stop(2, 600).may_resume("p", &primary, record));
+        assert!(!stop(2, 600).may_resume("a", &primary, record));
+        for restored in [599, 601] {
+            assert!(!stop(2, restored).may_resume("p", &primary, record));
+            assert!(!stop(2, restored).may_resume("p", &primary, None));
+        }
         assert!(!stop(3, 600).may_resume("p", &primary, record));
         assert!(!stop(2, 600).may_resume("p", &marker(2, Phase::Primary), record));
         assert!(!stop(2, 600).may_resume("p", &marker(3, Phase::Forked), record));

@@ -128,6 +128,7 @@ impl Instance {
         if let Some(Marker {
             term,
             phase: Phase::Standby,
+            ..
         }) = self.marker
             && term > 0
             && !signal.exists()

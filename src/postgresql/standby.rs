@@ -59,7 +59,7 @@ fn repair(instance: &mut Instance) -> Result<Report> {
         return begin_rebuild(instance, Method::Copy);
     }
     if let Some(stop) = CleanStop::find(instance) {
-        return Ok(stay_stopped(instance, &marker, &stop));
+        return Ok(stay_stopped(instance, &stop));
     }
     let status = match bring_up(instance, &marker) {
         Ok(status) => status,
@@ -232,7 +232,11 @@ fn follow(
             return Err(cause);
         }
         if !is_current {
-            if let Some(method) = find_divergence(instance, (primary, record), &status)? {
+            // After a mere restart of the primary, the standby may have reconnected by itself.
+            let is_following = instance.runtime.upstream == upstream && is_streaming(&status);
+            if !is_following
+                && let Some(method) = find_divergence(instance, (primary, record), &status)?
+            {
                 return begin_rebuild(instance, method);
             }
             instance.mark(record.term, Phase::Standby)?;
@@ -374,20 +378,13 @@ fn can_ask_stopped_primary(instance: &Instance, status: &Status) -> bool {
 }
 
 /// Scores a cleanly stopped primary while there is no other.
-fn stay_stopped(instance: &Instance, marker: &Marker, stop: &CleanStop) -> Report {
-    // The server may be unable to start, because its last promotion has failed.
-    let has_failed = marker.phase == Phase::Elected;
-    let score = if has_failed {
-        score::LAST_RESORT
-    } else {
-        score::PRIMARY
-    };
+fn stay_stopped(instance: &Instance, stop: &CleanStop) -> Report {
     let mut report = match promotion::elect_stopped(instance, stop) {
-        Ok(()) => instance.report(ReplicaRole::Waiting, score, "can be promoted"),
+        Ok(()) => instance.report(ReplicaRole::Waiting, score::PRIMARY, "can be promoted"),
         Err(cause) => instance.waiting(cause),
     };
     let rank = promotion::rank(instance, stop.checkpoint);
     report.holding = rank.map_or(report.holding, Holding::Ranked);
-    report.is_stopped_primary = !has_failed;
+    report.is_stopped_primary = true;
     report
 }

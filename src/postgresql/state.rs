@@ -10,6 +10,7 @@ use systole_host::files;
 
 use crate::config::{Synchrony, Upstream};
 use crate::params::Paths;
+use crate::record::Lsn;
 use crate::{Context, Result};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +35,9 @@ pub(crate) struct Marker {
     /// The last term whose primary it has followed, or been.
     pub(crate) term: u64,
     pub(crate) phase: Phase,
+    /// The last checkpoint, if the agent has stopped the server as a primary since the phase began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stopped_at: Option<Lsn>,
 }
 
 impl Marker {
@@ -46,8 +50,16 @@ impl Marker {
     }
 
     pub(crate) fn store(paths: &Paths, term: u64, phase: Phase) -> Result<Self> {
-        let marker = Self { term, phase };
-        store(&Self::path(paths), &marker).map(|()| marker)
+        let marker = Self {
+            term,
+            phase,
+            stopped_at: None,
+        };
+        marker.save(paths).map(|()| marker)
+    }
+
+    pub(crate) fn save(&self, paths: &Paths) -> Result<()> {
+        store(&Self::path(paths), self)
     }
 }
 
