@@ -179,7 +179,12 @@ impl UnitAction<'_> {
             kill_cgroup(self.agent_env, &self.call.agent);
         }
         let manager = ManagerProxy::connect(self.agent_env).await?;
-        let unit = manager.unit(self.unit).await?;
+        let unit = match manager.unit(self.unit).await {
+            Err(zbus::Error::MethodError(name, ..)) if name.ends_with(".InvalidArgs") => {
+                return Ok(invalid_name_outcome(task, self.unit));
+            }
+            unit => unit?,
+        };
         match task {
             "start" => self.start(&manager, &unit).await,
             "stop" => {
@@ -416,11 +421,14 @@ pub fn unit_name(kind: &str) -> String {
 /// without an instance cannot run.
 pub fn is_valid_name(kind: &str) -> bool {
     const MAX_BYTES: usize = 255;
+    const TEMPLATE_TYPES: [&str; 5] = ["service", "socket", "target", "timer", "path"];
     let name = unit_name(kind);
-    let prefix = name.rsplit_once('.').map_or("", |it| it.0);
+    let (prefix, suffix) = name.rsplit_once('.').unwrap_or_default();
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || ":-_.\\@".contains(c);
     let has_parts = match prefix.split_once('@') {
-        Some((template, instance)) => !template.is_empty() && !instance.is_empty(),
+        Some((template, instance)) => {
+            !template.is_empty() && !instance.is_empty() && TEMPLATE_TYPES.contains(&suffix)
+        }
         None => !prefix.is_empty(),
     };
     has_parts && prefix.chars().all(is_allowed) && name.len() <= MAX_BYTES

@@ -656,6 +656,7 @@ fn only_names_that_systemd_can_run_are_valid() {
         "pg@",
         "pg@.service",
         "@a",
+        "srv-@data.mount",
         &long,
     ] {
         assert!(!is_valid_name(name), "{name}");
