@@ -62,7 +62,7 @@ impl NewDatabase {
             text += &format!(
                 "primitive {id} {}\ncolocation {id}-with-primary inf: {id} {name}:Promoted\n\
                  order {id}-after-promote Mandatory: {name}:promote {id}:start symmetrical=false\n\
-                 order {id}-after-demote Mandatory: {name}:demote {id}:stop symmetrical=false\n",
+                 order {id}-after-demote Optional: {name}:demote {id}:stop symmetrical=false\n",
                 address(ip, self.bgp.as_deref())?
             );
         }
