@@ -246,7 +246,7 @@ def mishaps(_):
     old = database.primary
     old.run("crm resource restart db")
     need("all replicas", database.is_whole)
-    assert database.primary is not old
+    assert database.primary is old
     began = time.monotonic()
     database.primary.run("pkill -STOP -x postgres")
     client.await_write()
@@ -327,6 +327,33 @@ def adoption(_):
     client.stop()
 
 
+def restarts(_):
+    """Unlogged rows survive each clean stop of the primary, and a restored primary does not overwrite its standbys."""
+    database = build(has_device=False)
+    first, second, _ = database.hosts
+    sql(first, "create unlogged table staged as select generate_series(1, 1000)")
+    first.run("echo host all app samenet scram-sha-256 >>/etc/postgresql/15/main/pg_hba.conf")
+    client = Client(database.add("--adopt 15/main"))
+    copy = second.output(f"stat -c %w /{HOME}/data")
+    for command in "true", "crm resource restart db", "crm -w resource stop db; ! ip address | grep -F 2.100/ && crm -w resource start db":
+        first.run(command)
+        need("all replicas", database.is_whole)
+        assert database.primary is first and sql(first, "select count(*) from staged") == "1000", command
+    assert second.output(f"stat -c %w /{HOME}/data") == copy
+
+    # A restart whose client dies ends by itself.
+    first.run("systole crm resource restart db & until cibadmin -Q | grep -q on-all-restart; do :; done; kill -KILL $!; sleep 5")
+    need("all replicas", database.is_whole)
+
+    first.run(f"""cd /; runuser -u postgres -- bash -ec 'PATH=/usr/lib/postgresql/15/bin; pg_basebackup -c fast -N -D /{HOME}/backup
+        pg_ctl -D /{HOME}/backup -o "-p 5999 -c data_directory=/{HOME}/backup -c external_pid_file=/tmp/pid" start; pg_ctl -D /{HOME}/backup stop'""")
+    client.await_write()
+    first.run(f"crm -w resource stop db && rm -r /{HOME}/data && mv /{HOME}/backup /{HOME}/data && crm resource start db")
+    need("all replicas", database.is_whole)
+    client.check()
+    client.stop()
+
+
 def two_nodes_then_three(_):
     database = build(("voter",) * 2).add()
     client = Client(database)
@@ -393,7 +420,7 @@ def patroni_guide(_):
     client.stop()
 
 
-CASES = {it.__name__: it for it in (repairs, mishaps, stale_standby, adoption, two_nodes_then_three, upgrade, patroni_guide, faults, times)}
+CASES = {it.__name__: it for it in (repairs, mishaps, stale_standby, adoption, restarts, two_nodes_then_three, upgrade, patroni_guide, faults, times)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())

@@ -140,7 +140,7 @@ impl ChangeRequest {
                 (new, notes) = without_service(&old, name)?;
                 let mut stopped = InMemoryCib(old.clone());
                 SavedTargetRoles::record(old.root(), std::slice::from_ref(name))?
-                    .set(&mut stopped, crate::terms::Role::Stopped)?;
+                    .stop(&mut stopped)?;
                 vec![stopped.0.into_root(), new]
             }
             Self::Rollback { number } | Self::Undo { number } => {

@@ -17,7 +17,7 @@ use crate::{
     ops::replicas::{is_promoted_on, lagging_nodes},
     ops::restart::{self, SavedTargetRoles, WAIT_TIMEOUT_MS, has_promoted},
     policy::facts::Facts,
-    terms::{CrmExit, Role},
+    terms::CrmExit,
     waiting::InterruptibleWait,
     xml::Element,
 };
@@ -50,32 +50,25 @@ pub fn restart(
 pub(super) fn steps(cib: &Cib, id: &str) -> Result<Vec<Element>, Failure> {
     let facts = facts_of(cib);
     let Some(clone) = rolling_clone(&facts, id) else {
-        return steps_through(cib, id, Role::Stopped);
+        let mut copy = InMemoryCib(cib.clone());
+        let before = SavedTargetRoles::record(cib.root(), &[id.to_owned()])?;
+        before.stop(&mut copy)?;
+        let stopped = copy.0.root().clone();
+        before.restore(&mut copy)?;
+        return Ok(vec![stopped, copy.0.into_root()]);
     };
-    let mut steps = Vec::new();
-    for node in restart_order(&facts, &clone) {
-        if is_database_primary(&facts, &clone, &node) {
-            steps.extend(steps_through(cib, &clone, Role::Unpromoted)?);
-            continue;
-        }
+    let steps = restart_order(&facts, &clone).into_iter().flat_map(|node| {
         let mut banned = cib.root().clone();
         let constraints = banned
             .child_or_new("configuration")
             .child_or_new("constraints");
-        constraints.push(restart::temporary_ban(&clone, &node, None));
-        steps.extend([banned, cib.root().clone()]);
-    }
-    Ok(steps)
-}
-
-/// Returns the CIB with a resource's target role set, and with it restored.
-fn steps_through(cib: &Cib, id: &str, role: Role) -> Result<Vec<Element>, Failure> {
-    let mut copy = InMemoryCib(cib.clone());
-    let before = SavedTargetRoles::record(cib.root(), &[id.to_owned()])?;
-    before.set(&mut copy, role)?;
-    let lowered = copy.0.root().clone();
-    before.restore(&mut copy)?;
-    Ok(vec![lowered, copy.0.into_root()])
+        constraints.push(match is_database_primary(&facts, &clone, &node) {
+            true => restart::promotion_ban(&clone),
+            false => restart::temporary_ban(&clone, &node, None),
+        });
+        [banned, cib.root().clone()]
+    });
+    Ok(steps.collect())
 }
 
 /// Whether a node has the primary of `ocf:systole:postgresql`. Its demotion stops the server, and it

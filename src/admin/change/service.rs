@@ -385,7 +385,7 @@ pub fn remove_service(access: &mut dyn Access, name: &str) -> Result<Vec<String>
         .rsc_named(name)
         .is_some_and(|it| facts.rscs[it].flags.managed)
     {
-        SavedTargetRoles::record(cib.root(), &ids)?.set(access, crate::terms::Role::Stopped)?;
+        SavedTargetRoles::record(cib.root(), &ids)?.stop(access)?;
         let mut waiting = InterruptibleWait::begin();
         while require_state(access, &ids, RequestedState::Stopped).is_err() {
             if plan::is_settled(&access.cib()?) {

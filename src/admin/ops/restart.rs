@@ -56,7 +56,7 @@ fn restart_before(
     let before = SavedTargetRoles::record(fetch_resources(access, ids)?.root(), ids)?;
     let deferral = DeferredTermination::begin();
     let stopped = before
-        .set(access, Role::Stopped)
+        .stop(access)
         .and_then(|()| wait_until(access, ids, "stop", deadline, is_stopped));
     // Restore the target roles even if the stop failed.
     let edited = before.restore(access);
@@ -151,28 +151,16 @@ fn restart_on(
     let remaining_ms = deadline.map_or(0, |deadline| deadline.since(Mono::now()));
     let expiry = moves::expiry_after(remaining_ms.max(WAIT_TIMEOUT_MS) / 1_000);
     let ban = temporary_ban(&top, node, Some(&expiry));
-    let set_ban = |access: &mut dyn Access, is_on: bool| {
-        edit(access, |root| {
-            let constraints = root
-                .child_or_new("configuration")
-                .child_or_new("constraints");
-            constraints.retain_children(|it| it.id() != ban.id());
-            if is_on {
-                constraints.push(ban.clone());
-            }
-            Ok(())
-        })
-    };
     let ids = [top];
     let has_left = |facts: &Facts, id: &str| !active_nodes(facts, id).contains(&node);
     let deferral = DeferredTermination::begin();
-    let stopped =
-        set_ban(access, true).and_then(|_| wait_until(access, &ids, "stop", deadline, has_left));
+    let stopped = set_ban(access, &ban, true)
+        .and_then(|_| wait_until(access, &ids, "stop", deadline, has_left));
     // Otherwise the role may wait for the restarted instance. If no other can take it, it has to.
     if stopped.is_ok() && has_promoted(&facts, &ids[0]) {
         drop(wait_until(access, &ids, "promote", deadline, has_promoted));
     }
-    let lifted = set_ban(access, false);
+    let lifted = set_ban(access, &ban, false);
     drop(deferral);
     // If there are more nodes than instances, the stopped instance may have restarted on another
     // node. Count the active instances instead of checking this node.
@@ -182,20 +170,42 @@ fn restart_on(
         .and_then(|_| wait_until(access, &ids, "start", deadline, is_complete))
 }
 
+fn set_ban(access: &mut dyn Access, ban: &Element, is_on: bool) -> Result<(), Failure> {
+    let change = |root: &mut Element| {
+        let constraints = root
+            .child_or_new("configuration")
+            .child_or_new("constraints");
+        constraints.retain_children(|it| it.id() != ban.id());
+        if is_on {
+            constraints.push(ban.clone());
+        }
+        Ok(())
+    };
+    edit(access, change).map(drop)
+}
+
 /// Demotes a clone's promoted instance, and lets the cluster promote one again.
 pub(crate) fn demote_and_promote(access: &mut dyn Access, clone: &str) -> Result<(), Failure> {
-    let ids = [clone.to_owned()];
-    let before = SavedTargetRoles::record(fetch_resources(access, &ids)?.root(), &ids)?;
+    let (ids, ban) = ([clone.to_owned()], promotion_ban(clone));
     let is_demoted = |facts: &Facts, id: &str| !has_promoted(facts, id);
     let deferral = DeferredTermination::begin();
-    let demoted = before
-        .set(access, Role::Unpromoted)
+    let demoted = set_ban(access, &ban, true)
         .and_then(|()| wait_until(access, &ids, "demote", None, is_demoted));
-    let edited = before.restore(access);
+    let lifted = set_ban(access, &ban, false);
     drop(deferral);
     demoted
-        .and(edited)
+        .and(lifted)
         .and_then(|()| wait_until(access, &ids, "promote", None, has_promoted))
+}
+
+/// Builds the ban that demotes a clone on every node. It expires, because this process may be killed.
+pub(crate) fn promotion_ban(clone: &str) -> Element {
+    /// As long as the demotion of a database may take.
+    const LIFETIME_S: u64 = 30;
+    let expiry = moves::expiry_after(LIFETIME_S);
+    let mut ban = temporary_ban(clone, "all", Some(&expiry)).with("role", "Promoted");
+    (ban.child_or_new("rule")).retain_children(|it| it.is("date_expression"));
+    ban
 }
 
 /// Whether an instance of this clone is promoted.
@@ -240,12 +250,11 @@ impl SavedTargetRoles {
         all.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Sets the target roles.
-    pub(crate) fn set(&self, access: &mut dyn Access, role: Role) -> Result<(), Failure> {
-        let role = role.to_string();
+    /// Sets the target roles to `Stopped`.
+    pub(crate) fn stop(&self, access: &mut dyn Access) -> Result<(), Failure> {
         let all = |root: &mut _| {
             let mut ids = self.0.iter();
-            ids.try_for_each(|(id, _)| put_meta(root, id, "target-role", Some(&role)))
+            ids.try_for_each(|(id, _)| put_meta(root, id, "target-role", Some("Stopped")))
         };
         edit(access, all).map(drop)
     }
