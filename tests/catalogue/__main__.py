@@ -105,7 +105,7 @@ def main():
     parser.add_argument("--jobs", type=int, default=5)
     parser.add_argument("--logs", type=lambda it: Path(it).resolve(), default="target/catalogue")
     parser.add_argument("--life", help=argparse.SUPPRESS)
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
     if options.life:
         return live(options)
     for wanted in options.filters:
