@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use loopback::{Cluster, Launcher};
 
-use systole_test_support::{loopback, wait};
+use systole_test_support::loopback;
 
 /// Commands, each with its number of runs. `crm_error`, which does not contact the daemon, shows the
 /// cost of starting the program. `RUN` is replaced by the number of the run.

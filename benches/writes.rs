@@ -22,7 +22,7 @@ use systole_host::clock::boot_us;
 
 use loopback::Cluster;
 
-use systole_test_support::{loopback, wait};
+use systole_test_support::loopback;
 
 fn main() {
     let runtime = tokio::runtime::Builder::new_multi_thread()
