@@ -127,7 +127,11 @@ fn cluster_chooses_five_running_voters_under_faults() {
 fn two_nodes_keep_a_leader_after_the_third_is_removed() {
     let found = find_detecting_seed(Bug::TwoNodeWaitsForever, 1..=8, 0);
     let report = found.expect("a seed fails with the bug, and passes without it");
-    assert!(report.wrong.is_some_and(|it| it.contains("no voter has led")));
+    assert!(
+        report
+            .wrong
+            .is_some_and(|it| it.contains("no voter has led"))
+    );
     let from = number("SYSTOLE_SIM_FROM", 1);
     for seed in from..from + number("SYSTOLE_SIM_SEEDS", 4) {
         let report = run(seed, Scenario::named("removal"), 0, false);
