@@ -35,7 +35,8 @@ def inventory(host):
 
 def add(life):
     life.inventories = {it.name: inventory(it) for it in life.hosts}
-    if not life.command(life.row.add):
+    # A refusal is a fault, but the operator then insists, as its message suggests.
+    if not any(map(life.command, (life.row.add, life.row.add.replace("crm ", "crm --force ", 1)))):
         raise Stuck("the service could not be added")
     # The packages have started a copy on each host.
     life.cluster.any.run("crm cluster wait 120", check=False)

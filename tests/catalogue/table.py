@@ -86,7 +86,7 @@ ROWS = [
     Row("postgresql", "postgresql postgresql-15", "postgresql", 5432, POSTGRES, "/usr/lib/postgresql/15/bin/psql -h $IP -U postgres -c 'select 1'", POSTGRESQL),
     Row("postfix", "postfix", "postfix", 25, "/usr/lib/postfix/sbin/master", SMTP),
     Row("bind", "bind9 bind9-dnsutils", "named", 53, "/usr/sbin/named", DNS),
-    Row("unbound", "unbound bind9-dnsutils", "unbound", 53, "/usr/sbin/unbound", DNS, UNBOUND),
+    Row("unbound", "unbound dns-root-data bind9-dnsutils", "unbound", 53, "/usr/sbin/unbound", DNS, UNBOUND),
     Row("dnsmasq", "dnsmasq dnsmasq-base bind9-dnsutils", "dnsmasq", 53, "/usr/sbin/dnsmasq", DNS),
     Row("mosquitto", "mosquitto mosquitto-clients", "mosquitto", 1883, "/usr/sbin/mosquitto", "mosquitto_pub -h $IP -q 1 -t a -m b", MOSQUITTO),
     Row("samba", "samba smbclient", "smbd", 445, "/usr/sbin/smbd", "smbclient -N //$IP/IPC$ -c exit"),
