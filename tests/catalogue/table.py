@@ -61,7 +61,7 @@ ExecStopPost=/usr/bin/podman rm -f --ignore -t 10 --cidfile=%t/%n.ctr-id
 Type=notify
 NotifyAccess=all
 [Install]
-WantedBy=default.target
+WantedBy=multi-user.target
 END
 systemctl -q enable container-web"""
 EXIM = "sed -i \"/^dc_local_interfaces/s/=.*/=''/\" /etc/exim4/update-exim4.conf.conf"
