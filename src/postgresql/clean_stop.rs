@@ -1,10 +1,12 @@
 //! A primary that was stopped cleanly. It is promoted again without a recovery, which would empty
 //! its unlogged tables, so it stays stopped until the cluster has chosen a primary.
 
+use std::time::Duration;
+
 use crate::Result;
 use crate::instance::Instance;
 use crate::record::{Lsn, Record};
-use crate::server::{self, Server};
+use crate::server::{self, Server, Status};
 use crate::state::{Marker, Phase};
 use crate::timeline::parse_lsn;
 
@@ -56,6 +58,29 @@ impl CleanStop {
         .save(paths)
     }
 
+    /// Starts the server as a primary. If that fails before it has touched the directory, the
+    /// marker returns to what it was `before` the election, so that a later attempt can resume too.
+    pub(crate) fn resume(
+        &self,
+        instance: &mut Instance,
+        before: Marker,
+        limit: Duration,
+    ) -> Result<Status> {
+        let launched = instance.launch_primary(limit);
+        if launched.is_err()
+            && server::postmaster(instance.paths()).is_none()
+            && Self::read(&instance.server).as_ref() == Some(self)
+        {
+            let marker = Marker {
+                has_failed_to_resume: true,
+                ..before
+            };
+            marker.save(instance.paths())?;
+            instance.marker = Some(marker);
+        }
+        launched
+    }
+
     /// Whether the directory has the whole history of the database, as far as the record can tell.
     fn may_resume(&self, node: &str, marker: &Marker, record: Option<&Record>) -> bool {
         let was_primary = match marker.phase {
@@ -87,6 +112,7 @@ mod tests {
             term,
             phase,
             stopped_at: Some(600),
+            has_failed_to_resume: false,
         };
         let record = Record {
             system_id: "1".into(),
@@ -94,7 +120,7 @@ mod tests {
             term: 3,
             primary: "p".into(),
             timeline: 2,
-            first_position: 500,
+            resumed_term: None,
             synchronous: Default::default(),
             abandoned: Vec::new(),
         };

@@ -144,7 +144,8 @@ pub(crate) fn promote(instance: &mut Instance, limit: Duration) -> Result<()> {
             catch_up(instance, source)?;
         }
     }
-    let own_term = instance.marker.as_ref().map_or(0, |it| it.term);
+    let before = instance.marker.clone().ok_or("has no copy")?;
+    let own_term = before.term;
     instance.mark(own_term, Phase::Elected)?;
     // No commit is acknowledged before the record is written.
     instance.runtime.synchrony = Synchrony::default();
@@ -154,12 +155,16 @@ pub(crate) fn promote(instance: &mut Instance, limit: Duration) -> Result<()> {
         instance.runtime.alone_since_ms,
     ) = (true, false, None);
     instance.follow(Upstream::None)?;
-    let status = match stop {
-        Some(_) => instance.launch_primary(limit)?,
+    let status = match &stop {
+        Some(stop) => stop.resume(instance, before, limit)?,
         None => end_recovery(instance, limit)?,
     };
     primary::create_role(instance)?;
-    let record = next_record(instance, &status, own_term);
+    let resumed_before = (instance.cluster.record.as_ref()).and_then(|it| it.resumed_term);
+    let record = Record {
+        resumed_term: stop.map(|_| resumed_before.unwrap_or(own_term)),
+        ..next_record(instance, &status, own_term)
+    };
     let term = record.term;
     instance.cluster.store(record)?;
     instance.mark(term, Phase::Primary)?;
@@ -240,7 +245,7 @@ pub(crate) fn next_record(instance: &Instance, status: &Status, own_term: u64) -
         term,
         primary: cluster.me.name.clone(),
         timeline: status.timeline,
-        first_position: status.position,
+        resumed_term: None,
         synchronous: BTreeSet::new(),
         abandoned: earlier.chain(own_term + 1..term).collect(),
     }

@@ -19,9 +19,9 @@ pub(crate) struct Record {
     /// The node that was promoted last.
     pub(crate) primary: String,
     pub(crate) timeline: u32,
-    /// The end of the log when this term began. A term may continue the timeline of the one before.
-    #[serde(default)]
-    pub(crate) first_position: Lsn,
+    /// The earliest term whose log this one continues, because its primary has only been restarted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) resumed_term: Option<u64>,
     pub(crate) synchronous: BTreeSet<String>,
     /// Terms whose data left the cluster with their primary. Their timelines may have been numbered again.
     pub(crate) abandoned: Vec<u64>,
@@ -126,7 +126,7 @@ mod tests {
             term: 1,
             primary: "p".into(),
             timeline: 2,
-            first_position: 0,
+            resumed_term: None,
             synchronous,
             abandoned: Vec::new(),
         }

@@ -59,7 +59,7 @@ fn repair(instance: &mut Instance) -> Result<Report> {
         return begin_rebuild(instance, Method::Copy);
     }
     if let Some(stop) = CleanStop::find(instance) {
-        return Ok(stay_stopped(instance, &stop));
+        return Ok(stay_stopped(instance, &marker, &stop));
     }
     let status = match bring_up(instance, &marker) {
         Ok(status) => status,
@@ -232,11 +232,7 @@ fn follow(
             return Err(cause);
         }
         if !is_current {
-            // After a mere restart of the primary, the standby may have reconnected by itself.
-            let is_following = instance.runtime.upstream == upstream && is_streaming(&status);
-            if !is_following
-                && let Some(method) = find_divergence(instance, (primary, record), &status)?
-            {
+            if let Some(method) = find_divergence(instance, (primary, record), &status)? {
                 return begin_rebuild(instance, method);
             }
             instance.mark(record.term, Phase::Standby)?;
@@ -282,8 +278,9 @@ fn find_divergence(
 ) -> Result<Option<Method>> {
     if status.timeline >= record.timeline {
         // Unless the primary has only restarted, the timeline's number was used twice.
-        let is_prefix =
-            status.timeline == record.timeline && status.position <= record.first_position;
+        let terms = record.resumed_term.zip(instance.marker.as_ref());
+        let is_prefix = status.timeline == record.timeline
+            && terms.is_some_and(|(resumed, marker)| marker.term >= resumed);
         return Ok((!is_prefix).then_some(Method::Copy));
     }
     let history = instance.server.history(primary, record.timeline)?;
@@ -378,13 +375,17 @@ fn can_ask_stopped_primary(instance: &Instance, status: &Status) -> bool {
 }
 
 /// Scores a cleanly stopped primary while there is no other.
-fn stay_stopped(instance: &Instance, stop: &CleanStop) -> Report {
+fn stay_stopped(instance: &Instance, marker: &Marker, stop: &CleanStop) -> Report {
+    let (score, detail) = match marker.has_failed_to_resume {
+        true => (score::LAST_RESORT, "has failed to start, and is stopped"),
+        false => (score::PRIMARY, "is stopped, and can be promoted"),
+    };
     let mut report = match promotion::elect_stopped(instance, stop) {
-        Ok(()) => instance.report(ReplicaRole::Waiting, score::PRIMARY, "can be promoted"),
+        Ok(()) => instance.report(ReplicaRole::Waiting, score, detail),
         Err(cause) => instance.waiting(cause),
     };
     let rank = promotion::rank(instance, stop.checkpoint);
     report.holding = rank.map_or(report.holding, Holding::Ranked);
-    report.is_stopped_primary = true;
+    report.is_stopped_primary = !marker.has_failed_to_resume;
     report
 }

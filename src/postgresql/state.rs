@@ -38,6 +38,9 @@ pub(crate) struct Marker {
     /// The last checkpoint, if the agent has stopped the server as a primary since the phase began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stopped_at: Option<Lsn>,
+    /// Whether the server has since failed to start from that checkpoint.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_failed_to_resume: bool,
 }
 
 impl Marker {
@@ -54,6 +57,7 @@ impl Marker {
             term,
             phase,
             stopped_at: None,
+            has_failed_to_resume: false,
         };
         marker.save(paths).map(|()| marker)
     }
