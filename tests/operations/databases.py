@@ -341,8 +341,28 @@ def restarts(_):
         assert database.primary is first and sql(first, "select count(*) from staged") == "1000", command
     assert second.output(f"stat -c %w /{HOME}/data") == copy
 
+    # The restart outlasts a dependent's slow stop.
+    for host in database.hosts:
+        host.run(r"printf '[Service]\nExecStart=sleep infinity\nExecStop=sleep 35\n' >/etc/systemd/system/app.service")
+    first.run("crm -w -f - <<END\nconfigure\nprimitive app systemd:app\ncolocation with-db inf: app db:Promoted\norder after-db db:promote app:start\ncommit\nEND")
+    began = sql(first, "select pg_postmaster_start_time()")
+    first.run("crm resource restart db; crm -w resource stop app")
+    assert sql(first, "select pg_postmaster_start_time()") != began
+
+    # A primary that cannot start, and that no standby can replace, keeps its rows.
+    first.run("crm -w node standby host2 host3")
+    sql(first, "alter system set shared_preload_libraries = 'mistyped'")
+    first.run("crm resource restart db", check=False)
+    need("the failed start", lambda: "has failed to start" in database.replicas())
+    first.run(f"sed -i /mistyped/d /{HOME}/data/postgresql.auto.conf")
+    need("the primary", lambda: database.primary is first)
+    first.run("crm node online host2 host3")
+    need("all replicas", database.is_whole)
+    assert sql(first, "select count(*) from staged") == "1000" and second.output(f"stat -c %w /{HOME}/data") == copy
+
     # A restart whose client dies ends by itself.
-    first.run("systole crm resource restart db & until cibadmin -Q | grep -q on-all-restart; do :; done; kill -KILL $!; sleep 5")
+    first.run("systole crm resource restart db & until cibadmin -Q | grep -q on-all-restart; do :; done; kill -KILL $!")
+    need("the demotion", lambda: not database.primary)
     need("all replicas", database.is_whole)
 
     first.run(f"""cd /; runuser -u postgres -- bash -ec 'PATH=/usr/lib/postgresql/15/bin; pg_basebackup -c fast -N -D /{HOME}/backup

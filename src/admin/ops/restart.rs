@@ -186,12 +186,21 @@ fn set_ban(access: &mut dyn Access, ban: &Element, is_on: bool) -> Result<(), Fa
 
 /// Demotes a clone's promoted instance, and lets the cluster promote one again.
 pub(crate) fn demote_and_promote(access: &mut dyn Access, clone: &str) -> Result<(), Failure> {
-    let (ids, ban) = ([clone.to_owned()], promotion_ban(clone));
+    const RENEWAL_INTERVAL_MS: u64 = 10_000;
+    let (ids, deadline) = ([clone.to_owned()], Mono::now().plus(WAIT_TIMEOUT_MS));
     let is_demoted = |facts: &Facts, id: &str| !has_promoted(facts, id);
     let deferral = DeferredTermination::begin();
-    let demoted = set_ban(access, &ban, true)
-        .and_then(|()| wait_until(access, &ids, "demote", None, is_demoted));
-    let lifted = set_ban(access, &ban, false);
+    // The resources that depend on the role may need longer to stop than one ban lasts.
+    let demoted = loop {
+        let renewal = Some(Mono::now().plus(RENEWAL_INTERVAL_MS));
+        let waited = set_ban(access, &promotion_ban(clone), true)
+            .and_then(|()| wait_until(access, &ids, "demote", renewal, is_demoted));
+        match waited {
+            Err(it) if it.exit == CrmExit::TIMEOUT && Mono::now() < deadline => {}
+            waited => break waited,
+        }
+    };
+    let lifted = set_ban(access, &promotion_ban(clone), false);
     drop(deferral);
     demoted
         .and(lifted)
@@ -200,7 +209,6 @@ pub(crate) fn demote_and_promote(access: &mut dyn Access, clone: &str) -> Result
 
 /// Builds the ban that demotes a clone on every node. It expires, because this process may be killed.
 pub(crate) fn promotion_ban(clone: &str) -> Element {
-    /// As long as the demotion of a database may take.
     const LIFETIME_S: u64 = 30;
     let expiry = moves::expiry_after(LIFETIME_S);
     let mut ban = temporary_ban(clone, "all", Some(&expiry)).with("role", "Promoted");
