@@ -231,5 +231,10 @@ class Life:
     def judge_end(self):
         """Every problem must end once its cause has."""
         self.step = "end"
-        if not within(PROBLEM_LINGERS_S, lambda: all(it["until"] for it in self.problems()), 2):
-            self.fault("problems", f"a problem stays open: {next(it['latest'] for it in self.problems() if not it['until'])}")
+
+        def stale():
+            # The report of two copies is meant to outlast them.
+            return [it["latest"] for it in self.problems() if not it["until"] and "ran on several nodes" not in it["latest"]]
+
+        if not within(PROBLEM_LINGERS_S, lambda: not stale(), 2):
+            self.fault("problems", f"a problem stays open: {'; '.join(stale())}")
