@@ -102,7 +102,7 @@ def main():
     parser.add_argument("--seed", default="1", help="draws the order of the steps and their nodes")
     parser.add_argument("--sample", action="store_true", help=f"run only {SAMPLE_STEPS} steps of one life, which the seed draws")
     parser.add_argument("--steps", nargs="*", choices=[it.name for it in MIDDLE], help="run only these steps, in this order")
-    parser.add_argument("--jobs", type=int, default=5)
+    parser.add_argument("--jobs", type=int, default=4)
     parser.add_argument("--logs", type=lambda it: Path(it).resolve(), default="target/catalogue")
     parser.add_argument("--life", help=argparse.SUPPRESS)
     options = parser.parse_intermixed_args()
