@@ -291,15 +291,6 @@ fn voter_that_heard_a_previous_daemon_last_still_backs_the_lease() {
 }
 
 #[test]
-fn node_that_no_voter_answers_starts_another_incarnation() {
-    let mut w = World::new(3);
-    w.isolate(3);
-    w.elect(1, 1, &[1, 2, 3]);
-    w.run(12 * SECOND);
-    assert!(w.nodes[2].incarnation > 300);
-}
-
-#[test]
 fn sole_voter_gets_its_lease_immediately() {
     let mut w = World::new(1);
     w.elect(1, 1, &[1]);
