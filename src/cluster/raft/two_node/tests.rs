@@ -374,7 +374,9 @@ fn unpersisted_membership_is_not_reported() {
         Event::VotersChanged(VotingStatus::Both, position(3, 9)),
     );
     step(&mut machine, Event::PeerResponse(both.before_durable()));
-    assert_eq!(machine.phase(), Phase::Waiting);
+    step(&mut machine, Event::PeerUnresponsive);
+    assert_eq!(machine.phase(), Phase::Following);
+    assert!(machine.fencing_right().is_none());
     let sole = peer(ReportedState::Sole, position(2, 5));
     assert_eq!(sole.before_durable(), sole);
 }
