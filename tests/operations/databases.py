@@ -335,7 +335,7 @@ def restarts(_):
     first.run("echo host all app samenet scram-sha-256 >>/etc/postgresql/15/main/pg_hba.conf")
     client = Client(database.add("--adopt 15/main"))
     copy = second.output(f"stat -c %w /{HOME}/data")
-    for command in "true", "crm resource restart db", "crm -w resource stop db; ! ip address | grep -F 2.100/ && crm -w resource start db":
+    for command in "true", "crm resource restart db", "systole crm_resource --restart -r db --node host1", "crm -w resource stop db; ! ip address | grep -F 2.100/ && crm -w resource start db":
         first.run(command)
         need("all replicas", database.is_whole)
         assert database.primary is first and sql(first, "select count(*) from staged") == "1000", command

@@ -15,7 +15,7 @@ use crate::{
     ops::facts::{facts_of, find_resource, nodes_of},
     ops::plan::{describe_remaining_actions, is_settled},
     ops::replicas::{is_promoted_on, lagging_nodes},
-    ops::restart::{self, SavedTargetRoles, WAIT_TIMEOUT_MS, has_promoted},
+    ops::restart::{self, SavedTargetRoles, WAIT_TIMEOUT_MS, has_promoted, is_database_primary},
     policy::facts::Facts,
     terms::CrmExit,
     waiting::InterruptibleWait,
@@ -71,23 +71,6 @@ pub(super) fn steps(cib: &Cib, id: &str) -> Result<Vec<Element>, Failure> {
     Ok(steps.collect())
 }
 
-/// Whether a node has the primary of `ocf:systole:postgresql`. Its demotion stops the server, and it
-/// must be promoted again, because no standby has its unlogged tables.
-fn is_database_primary(facts: &Facts, clone: &str, node: &str) -> bool {
-    let top = find_resource(facts, clone);
-    top.zip(facts.node_by_name(node))
-        .is_some_and(|(top, node)| {
-            let mut agents = facts
-                .leaves(top)
-                .into_iter()
-                .map(|it| &facts.rscs[it].agent);
-            is_promoted_on(facts, top, node)
-                && agents.all(|it| {
-                    &*it.kind == "postgresql" && it.provider.as_deref() == Some("systole")
-                })
-        })
-}
-
 /// Returns the id of the clone with several running instances that `id` stands for. A member of a
 /// cloned group does not, because a ban would restart the other members too.
 fn rolling_clone(facts: &Facts, id: &str) -> Option<String> {
@@ -132,11 +115,7 @@ fn restart_clone(
         (restart_order(&facts_of(&access.cib()?), clone).into_iter()).find(|it| left.contains(it))
     {
         left.retain(|it| *it != node);
-        let restarted = match is_database_primary(&facts_of(&access.cib()?), clone, &node) {
-            true => restart::demote_and_promote(access, clone),
-            false => restart::restart_within(access, clone, Some(&node), None),
-        };
-        let restarted = restarted
+        let restarted = restart::restart_within(access, clone, Some(&node), None)
             .and_then(|()| before.await_health(access, &node))
             .and_then(|()| await_confirmation(access, &[clone.to_owned()]))
             .and_then(|()| before.await_health(access, &node));

@@ -17,10 +17,11 @@ use crate::{
 };
 
 use super::{
-    facts::{facts_of, fetch_resources, require_node, require_resource, running_on},
+    facts::{facts_of, fetch_resources, find_resource, require_node, require_resource, running_on},
     moves,
     object::{self, AttributeSetKind},
     plan,
+    replicas::is_promoted_on,
     resource::{meta_attribute_owner, put_meta, unknown_resource_error},
     wait::ChangeWait,
 };
@@ -146,6 +147,9 @@ fn restart_on(
         return restart_before(access, &[id.to_owned()], deadline);
     }
     require_live(access)?;
+    if is_database_primary(&facts, &top, node) {
+        return demote_and_promote(access, &top, deadline);
+    }
     let active = active_nodes(&facts, &top).len();
     // Give the ban an expiry time, so that it does not remain forever if this process is killed.
     let remaining_ms = deadline.map_or(0, |deadline| deadline.since(Mono::now()));
@@ -184,19 +188,41 @@ fn set_ban(access: &mut dyn Access, ban: &Element, is_on: bool) -> Result<(), Fa
     edit(access, change).map(drop)
 }
 
+/// Whether a node has the primary of `ocf:systole:postgresql`. Its demotion stops the server, and it
+/// must be promoted again, because no standby has its unlogged tables.
+pub(crate) fn is_database_primary(facts: &Facts, clone: &str, node: &str) -> bool {
+    let top = find_resource(facts, clone);
+    top.zip(facts.node_by_name(node))
+        .is_some_and(|(top, node)| {
+            let mut agents = facts
+                .leaves(top)
+                .into_iter()
+                .map(|it| &facts.rscs[it].agent);
+            is_promoted_on(facts, top, node)
+                && agents.all(|it| {
+                    &*it.kind == "postgresql" && it.provider.as_deref() == Some("systole")
+                })
+        })
+}
+
 /// Demotes a clone's promoted instance, and lets the cluster promote one again.
-pub(crate) fn demote_and_promote(access: &mut dyn Access, clone: &str) -> Result<(), Failure> {
+fn demote_and_promote(
+    access: &mut dyn Access,
+    clone: &str,
+    deadline: Option<Mono>,
+) -> Result<(), Failure> {
     const RENEWAL_INTERVAL_MS: u64 = 10_000;
-    let (ids, deadline) = ([clone.to_owned()], Mono::now().plus(WAIT_TIMEOUT_MS));
+    let ids = [clone.to_owned()];
+    let limit = deadline.unwrap_or_else(|| Mono::now().plus(WAIT_TIMEOUT_MS));
     let is_demoted = |facts: &Facts, id: &str| !has_promoted(facts, id);
     let deferral = DeferredTermination::begin();
     // The resources that depend on the role may need longer to stop than one ban lasts.
     let demoted = loop {
-        let renewal = Some(Mono::now().plus(RENEWAL_INTERVAL_MS));
+        let renewal = Some(Mono::now().plus(RENEWAL_INTERVAL_MS).min(limit));
         let waited = set_ban(access, &promotion_ban(clone), true)
             .and_then(|()| wait_until(access, &ids, "demote", renewal, is_demoted));
         match waited {
-            Err(it) if it.exit == CrmExit::TIMEOUT && Mono::now() < deadline => {}
+            Err(it) if it.exit == CrmExit::TIMEOUT && Mono::now() < limit => {}
             waited => break waited,
         }
     };
@@ -204,7 +230,7 @@ pub(crate) fn demote_and_promote(access: &mut dyn Access, clone: &str) -> Result
     drop(deferral);
     demoted
         .and(lifted)
-        .and_then(|()| wait_until(access, &ids, "promote", None, has_promoted))
+        .and_then(|()| wait_until(access, &ids, "promote", deadline, has_promoted))
 }
 
 /// Builds the ban that demotes a clone on every node. It expires, because this process may be killed.
