@@ -186,9 +186,9 @@ class Life:
             self.command(self.rng.choice(MISTAKES), is_mistake=True)
 
     def judge_service(self, expected, sockets, exclusive_since):
+        self.cluster.any.run("crm cluster wait 120", check=False)
         if not self.await_answer(self.allowance(stops=1)):
             self.fault("down", "the service does not answer")
-        self.cluster.any.run("crm cluster wait 120", check=False)
         overlaps = [it for it in self.watch.overlaps if it[0] > exclusive_since]
         if overlaps:
             self.fault("twice", f"it listened on {' and '.join(overlaps[0][1])} for {overlaps[-1][0] - overlaps[0][0]:.1f} s")
