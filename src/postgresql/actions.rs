@@ -8,7 +8,7 @@ use systole_core::terms::OcfExit;
 use systole_host::ocf::{self, Env, OcfError};
 use systole_host::process::{ProcessSpec, nss};
 
-use crate::clean_stop::CleanStop;
+use crate::clean_stop;
 use crate::config::Upstream;
 use crate::instance::{Instance, describe_exit, score};
 use crate::params::{Params, Paths, REBUILD_ACTION, SOCKET_DIR};
@@ -136,13 +136,12 @@ fn stop_server((paths, params): (&Paths, Option<Params>), limit: Duration) -> Re
     let runtime = state::load::<Runtime>(&Runtime::path(paths)).unwrap_or_default();
     let is_primary =
         runtime.is_some_and(|it| it.is_promoted) && server::postmaster(paths).is_some();
-    server::stop(paths, limit)?;
     let server = params
         .filter(|_| is_primary)
         .map(|it| Server::new(it, None));
-    // Without the note, the next start is a recovery. That must not fail a stop.
-    drop(server.map(|it| CleanStop::note(&it?)));
-    Ok(())
+    // A monitor has noted the run already, unless the promotion was interrupted.
+    drop(server.map(|it| clean_stop::note_run(&it?)));
+    server::stop(paths, limit)
 }
 
 fn stop(id: &str, (paths, params): (&Paths, Option<Params>), limit: Duration) -> Result<()> {
@@ -226,7 +225,7 @@ fn prepare_for_election(mut instance: Instance, candidate: &str) -> Result<()> {
     let was_primary = instance
         .marker
         .as_ref()
-        .is_some_and(|it| it.phase == Phase::Primary || it.stopped_at.is_some());
+        .is_some_and(|it| it.phase == Phase::Primary || it.run.is_some());
     let is_asked = was_primary && candidate.trim() != instance.cluster.me.name;
     match is_asked && !rebuild::is_running(instance.paths())? {
         true => instance.launch_standby(),

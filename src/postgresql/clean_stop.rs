@@ -1,13 +1,16 @@
 //! A primary that was stopped cleanly. It is promoted again without a recovery, which would empty
 //! its unlogged tables, so it stays stopped until the cluster has chosen a primary.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 
 use crate::Result;
 use crate::instance::Instance;
+use crate::params::Paths;
 use crate::record::{Lsn, Record};
 use crate::server::{self, Server, Status};
-use crate::state::{Marker, Phase};
+use crate::state::{Marker, Phase, Run};
 use crate::timeline::parse_lsn;
 
 /// The last checkpoint of a server that was not in recovery when it shut down.
@@ -16,6 +19,31 @@ pub(crate) struct CleanStop {
     system_id: String,
     timeline: u32,
     pub(crate) checkpoint: Lsn,
+    started_s: i64,
+}
+
+/// Returns when a server last started in the data directory. PostgreSQL then rewrites this file.
+fn last_start_s(paths: &Paths) -> Option<i64> {
+    let file = fs::metadata(paths.data().join("postmaster.opts"));
+    file.ok().map(|it| it.mtime())
+}
+
+/// Notes the run of the promoted server, so that its clean stop is recognized whoever causes it.
+pub(crate) fn note_run(server: &Server) -> Result<()> {
+    let paths = &server.params.paths;
+    let Some((marker, started_s)) = Marker::load(paths)?.zip(last_start_s(paths)) else {
+        return Ok(());
+    };
+    if marker.run.is_some_and(|it| it.started_s == started_s) {
+        return Ok(());
+    }
+    let control = server.control_data(&paths.data())?;
+    let checkpoint = control.get("Latest checkpoint location");
+    let run = (checkpoint.and_then(|it| parse_lsn(it))).map(|checkpoint| Run {
+        started_s,
+        checkpoint,
+    });
+    Marker { run, ..marker }.save(paths)
 }
 
 impl CleanStop {
@@ -41,21 +69,8 @@ impl CleanStop {
                 .parse()
                 .ok()?,
             checkpoint: parse_lsn(control.get("Latest checkpoint location")?)?,
+            started_s: last_start_s(&server.params.paths).unwrap_or_default(),
         })
-    }
-
-    /// Notes where the primary that the agent has just stopped has ended, if it did so cleanly.
-    pub(crate) fn note(server: &Server) -> Result<()> {
-        let paths = &server.params.paths;
-        let Some((marker, stop)) = Marker::load(paths)?.zip(Self::read(server)) else {
-            return Ok(());
-        };
-        let stopped_at = Some(stop.checkpoint);
-        Marker {
-            stopped_at,
-            ..marker
-        }
-        .save(paths)
     }
 
     /// Starts the server as a primary. If that fails before it has touched the directory, the
@@ -69,9 +84,11 @@ impl CleanStop {
         let launched = instance.launch_primary(limit);
         if launched.is_err()
             && server::postmaster(instance.paths()).is_none()
-            && Self::read(&instance.server).as_ref() == Some(self)
+            && let Some(Self { started_s, .. }) =
+                Self::read(&instance.server).filter(|it| it.checkpoint == self.checkpoint)
         {
             let marker = Marker {
+                run: before.run.map(|it| Run { started_s, ..it }),
                 has_failed_to_resume: true,
                 ..before
             };
@@ -84,8 +101,9 @@ impl CleanStop {
     /// Whether the directory has the whole history of the database, as far as the record can tell.
     fn may_resume(&self, node: &str, marker: &Marker, record: Option<&Record>) -> bool {
         let was_primary = match marker.phase {
-            // Any other checkpoint is that of a restored copy, or of a run by hand.
-            Phase::Primary | Phase::Elected => marker.stopped_at == Some(self.checkpoint),
+            // A restored copy has an earlier checkpoint, unless someone has started it since.
+            Phase::Primary | Phase::Elected => (marker.run)
+                .is_some_and(|it| it.started_s == self.started_s && it.checkpoint < self.checkpoint),
             Phase::Standby => marker.term == 0,
             Phase::Forked | Phase::Rewinding | Phase::Inconsistent => false,
         };
@@ -107,11 +125,12 @@ mod tests {
             system_id: "1".into(),
             timeline,
             checkpoint,
+            started_s: 70,
         };
         let marker = |term, phase| Marker {
             term,
             phase,
-            stopped_at: Some(600),
+            run: Some(Run { started_s: 70, checkpoint: 500 }),
             has_failed_to_resume: false,
         };
         let record = Record {
@@ -127,9 +146,10 @@ mod tests {
         let (record, primary) = (Some(&record), marker(3, Phase::Primary));
         assert!(stop(2, 600).may_resume("p", &primary, record));
         assert!(!stop(2, 600).may_resume("a", &primary, record));
-        for restored in [599, 601] {
-            assert!(!stop(2, restored).may_resume("p", &primary, record));
-            assert!(!stop(2, restored).may_resume("p", &primary, None));
+        let started_by_hand = CleanStop { started_s: 71, ..stop(2, 600) };
+        for restored in [stop(2, 499), stop(2, 500), started_by_hand] {
+            assert!(!restored.may_resume("p", &primary, record));
+            assert!(!restored.may_resume("p", &primary, None));
         }
         assert!(!stop(3, 600).may_resume("p", &primary, record));
         assert!(!stop(2, 600).may_resume("p", &marker(2, Phase::Primary), record));

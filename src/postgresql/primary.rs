@@ -11,7 +11,7 @@ use crate::instance::{Instance, score};
 use crate::record::{Holding, Record, Report};
 use crate::server::{Server, Status};
 use crate::state::Phase;
-use crate::{Result, promotion, space};
+use crate::{Result, clean_stop, promotion, space};
 
 /// A standby that is further behind would delay commits.
 pub(crate) const MAX_JOIN_LAG: u64 = 16 << 20;
@@ -113,7 +113,8 @@ pub(crate) fn await_standby(instance: &Instance) -> Result<Status> {
 }
 
 pub(crate) fn reconcile(instance: &mut Instance, status: &Status) -> Report {
-    let trouble = maintain(instance, status).err();
+    let noted = clean_stop::note_run(&instance.server);
+    let trouble = maintain(instance, status).and(noted).err();
     let is_alone = instance.runtime.synchrony == Synchrony::Off;
     let detail = trouble.or(is_alone.then(|| "no standby confirms its commits".into()));
     let mut report = instance.report(

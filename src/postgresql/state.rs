@@ -35,12 +35,21 @@ pub(crate) struct Marker {
     /// The last term whose primary it has followed, or been.
     pub(crate) term: u64,
     pub(crate) phase: Phase,
-    /// The last checkpoint, if the agent has stopped the server as a primary since the phase began.
+    /// The server's last run as a primary since the phase began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) stopped_at: Option<Lsn>,
-    /// Whether the server has since failed to start from that checkpoint.
+    pub(crate) run: Option<Run>,
+    /// Whether the server has since failed to start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_failed_to_resume: bool,
+}
+
+/// Identifies a run of the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Run {
+    /// The Unix time of its start.
+    pub(crate) started_s: i64,
+    /// The latest checkpoint at some time during the run.
+    pub(crate) checkpoint: Lsn,
 }
 
 impl Marker {
@@ -56,7 +65,7 @@ impl Marker {
         let marker = Self {
             term,
             phase,
-            stopped_at: None,
+            run: None,
             has_failed_to_resume: false,
         };
         marker.save(paths).map(|()| marker)

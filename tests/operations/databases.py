@@ -341,6 +341,11 @@ def restarts(_):
         assert database.primary is first and sql(first, "select count(*) from staged") == "1000", command
     assert second.output(f"stat -c %w /{HOME}/data") == copy
 
+    # So do they if someone else stops it.
+    first.run(f"crm -w maintenance on; cd /; runuser -u postgres -- /usr/lib/postgresql/15/bin/pg_ctl -D /{HOME}/data stop; crm -w maintenance off")
+    need("all replicas", database.is_whole)
+    assert database.primary is first and sql(first, "select count(*) from staged") == "1000"
+
     # The restart outlasts a dependent's slow stop.
     for host in database.hosts:
         host.run(r"printf '[Service]\nExecStart=sleep infinity\nExecStop=sleep 35\n' >/etc/systemd/system/app.service")
