@@ -62,6 +62,7 @@ cp -a %{systole_root}/. %{buildroot}
 /usr/lib/firewalld/services/systole.xml
 /usr/share/systole
 %config(noreplace) /etc/systole/systole.toml
+%config(noreplace) /etc/needrestart/conf.d/systole.conf
 /usr/share/man/man5/systole*
 /usr/share/man/man8/systole*
 /usr/share/man/man8/crm-*
