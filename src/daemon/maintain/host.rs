@@ -42,6 +42,8 @@ pub(super) fn run(words: &[OsString]) -> Result<(), String> {
 pub(super) fn reboot() -> Result<(), String> {
     match command("systemctl")
         .arg("reboot")
+        // A soft reboot keeps the boot ID, so the turn would never end.
+        .env("SYSTEMCTL_SKIP_AUTO_SOFT_REBOOT", "1")
         .status()
         .map(|it| it.code())
     {
