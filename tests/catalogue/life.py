@@ -12,8 +12,8 @@ from .watch import BYSTANDER_ADDRESS, BYSTANDER_PORT, Watch
 DEVICE = "primitive fence{0} stonith:fence_ipmilan params ip=203.0.113.1{0} username=admin password=secret auth=md5 pcmk_host_list=host{0}\n"
 # What an outage may take beyond the announced wait and the service's own times: the fence agent, the client, a busy machine.
 MARGIN_S = 15
-# A problem ends 20 s after its last symptom, or later if it has recurred.
-PROBLEM_LINGERS_S = 120
+# A problem ends 20 s after its last symptom, or up to 10 min after it if it has recurred.
+PROBLEM_LINGERS_S = 620
 MISTAKES = [
     f"crm resource move {NAME} host9",
     f"crm service add {NAME} --unit bystander",
@@ -206,9 +206,9 @@ class Life:
     def judge_status(self):
         def lie():
             service, serving = self.service(), [it.name for it in self.watch.servers()]
-            if service.get("state") == "running" and sorted(service["serving_on"]) != serving:
+            if service.get("state") in ("running", "degraded") and sorted(service["serving_on"]) != serving:
                 return f"it is said to run on {service['serving_on']}, and listens on {serving}"
-            if service.get("state") != "running" and len(serving) == 1 and self.watch.client.is_served(self.began):
+            if service.get("state") not in ("running", "degraded") and len(serving) == 1 and self.watch.client.is_served(self.began):
                 return f"it is said to be {service.get('state')}, and serves"
             running = [it.name for it in self.hosts if it.is_on and it.succeeds("systemctl is-active systole")]
             if (online := sorted(self.online())) != running:
