@@ -48,7 +48,13 @@ const GROUPS: &cli::args::CommandGroups = &[
     ),
     (
         "Recovery commands",
-        &["continue-alone", "force-quorum", "restore", "set-address"],
+        &[
+            "continue-alone",
+            "force-quorum",
+            "release",
+            "restore",
+            "set-address",
+        ],
     ),
     (
         "Node commands",
@@ -160,6 +166,12 @@ enum Command {
         Resources stay stopped until `crm cluster start --all`."
     )]
     ForceQuorum(daemon::ForceQuorumArgs),
+    /// Allow a managed unit to be started by hand on this host, without the cluster
+    #[command(
+        after_help = "Examples:\n  systole release nginx.service && systemctl start nginx\n  systole release --all\n\n\
+        With quorum, use `crm resource unmanage` instead."
+    )]
+    Release(daemon::ReleaseArgs),
     /// The crm shell
     #[command(disable_help_flag = true)]
     Crm(PassthroughArgs),
@@ -404,6 +416,7 @@ fn dispatch() -> ExitCode {
         Command::Maintain(args) => daemon::maintain(&args),
         Command::Backup(backup) => daemon::backup(&backup),
         Command::Restore(restore) => daemon::restore(&restore),
+        Command::Release(args) => daemon::release(&args),
         Command::ForceQuorum(args) => daemon::force_quorum(&args),
         Command::Sbd(tool) => ExitCode::from(sbd::run(&tool)),
         Command::Guard(dir) => daemon::guard_process(dir.dir.as_deref()),

@@ -167,6 +167,12 @@ pub enum Bug {
     /// Takeover: a migration target is assumed to have been reset by a watchdog, although it never
     /// declared one.
     ResetAssumed,
+    /// Isolation: a node records that its gate cuts off a resource that it does not cover.
+    IsolationAssumed,
+    /// Isolation: a new lease opens the gate for a resource that is still stopping.
+    GateReopened,
+    /// Isolation: the gate releases a resource while the ownership record still relies on it.
+    GateLiftedEarly,
     /// Raft: a follower's acknowledgement counts before the entry is on the leader's disk.
     LeaderDiskIgnored,
     /// Voter changes: a leader that loses its vote does not hand over.
@@ -239,6 +245,13 @@ impl Bug {
         Self::AttributesDropped,
         Self::PlanWeakened,
         Self::BootUnrecorded,
+    ];
+
+    /// The bugs that the scenarios in which the gate cuts services off must detect.
+    pub const ISOLATION: [Self; 3] = [
+        Self::IsolationAssumed,
+        Self::GateReopened,
+        Self::GateLiftedEarly,
     ];
 
     /// The bugs in replication and membership changes that only the production Raft code can have.

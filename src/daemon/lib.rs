@@ -44,6 +44,7 @@ mod preflight;
 mod problems;
 mod process_alias;
 mod readiness;
+mod release;
 mod releases;
 mod reload;
 pub mod remote;
@@ -74,7 +75,6 @@ pub use backup::{BackupArgs, RestoreArgs, backup, restore};
 pub use command::{InitArgs, JoinArgs, init, join, links, schemas, unit};
 #[doc(hidden)]
 pub use continue_alone::{ContinueAloneArgs, continue_alone};
-#[doc(hidden)]
 pub use force_quorum::{ForceQuorumArgs, force_quorum};
 pub use guard::process::guard_process;
 pub use log::init as start_log;
@@ -82,6 +82,8 @@ pub use log::init as start_log;
 pub use log::{capture_panics, flush as flush_log};
 #[doc(hidden)]
 pub use maintain::{MaintainArgs, maintain};
+#[doc(hidden)]
+pub use release::{ReleaseArgs, release};
 #[doc(hidden)]
 pub use set_address::{SetAddressArgs, set_address};
 #[doc(hidden)]

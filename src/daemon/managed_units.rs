@@ -7,17 +7,21 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::cib::{Cib, Command, config::constraint};
+use crate::clock::Mono;
+use crate::coordinator::ownership;
 use crate::executor::agent::AgentEnvironment;
-use crate::executor::agent::systemd::boot_gate::ExclusiveUnits;
-use crate::executor::agent::systemd::{self, boot_gate, inspection};
+use crate::executor::agent::systemd::unit_gate::ExclusiveUnits;
+use crate::executor::agent::systemd::{self, inspection, unit_gate};
 use crate::policy::facts::{self, unit_timeouts};
 use crate::raft::Raft;
-use crate::terms::NodeId;
+use crate::terms::{AgentName, NodeId, Standard};
 use crate::xml::Element;
 use crate::{clock, coordinator, incidents};
 
-/// How soon an edited unit file is noticed, and a failure is retried.
+/// How soon an edited unit file is noticed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+/// How soon unfinished work is continued.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The units of the configuration.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -32,7 +36,14 @@ pub(crate) fn exclusive_units(cib: &Cib, node: &str) -> ExclusiveUnits {
     units_of(cib, node).exclusive
 }
 
-/// Gates each set of units that is sent. Only the system's own daemon, `is_system`, writes to `/etc`.
+/// Whether other nodes own a resource, and this one does not.
+pub(crate) fn is_owned_elsewhere(cib: &Cib, resource: &str, node: &str) -> bool {
+    let mut owners = ownership::owners_of(cib, resource).peekable();
+    owners.peek().is_some() && owners.all(|it| it.node() != node)
+}
+
+/// Gates each set of units that is sent, which must be that of the current configuration.
+/// Only the system's own daemon, `is_system`, writes to `/etc`.
 pub(crate) fn spawn_gate(
     agent_env: AgentEnvironment,
     is_system: bool,
@@ -40,17 +51,30 @@ pub(crate) fn spawn_gate(
     let (sender, mut sets) = watch::channel(ExclusiveUnits::default());
     if is_system && agent_env.units.is_dir() {
         tokio::spawn(async move {
-            let mut is_open = sets.changed().await.is_ok();
+            let (mut is_open, mut is_current, mut last_error) =
+                (sets.changed().await.is_ok(), true, None);
             while is_open {
                 let units = sets.borrow_and_update().clone();
-                if let Err(e) = boot_gate::set_gated(&agent_env, &units).await {
+                let result = unit_gate::set_gated(&agent_env, &units, is_current).await;
+                let is_done = matches!(result, Ok(true));
+                let error = result.err().map(|e| e.to_string());
+                if let Some(e) = error.as_ref().filter(|_| error != last_error) {
                     tracing::warn!(
                         "failed to update the drop-ins of managed units, so one may start at boot: {e}"
                     );
                 }
-                // An unmanaged unit may be started or stopped by hand.
-                let next = tokio::time::timeout(REFRESH_INTERVAL, sets.changed()).await;
-                is_open = !matches!(next, Ok(Err(_)));
+                last_error = error;
+                // A unit may get new parts, and an unmanaged one may be started or stopped by hand.
+                let pause = if is_done {
+                    REFRESH_INTERVAL + 5 * RETRY_INTERVAL
+                } else {
+                    RETRY_INTERVAL
+                };
+                let next = tokio::time::timeout(pause, sets.changed()).await;
+                (is_open, is_current) = (
+                    !matches!(next, Ok(Err(_))),
+                    next.is_ok() || is_current && !is_done,
+                );
             }
         });
     }
@@ -80,12 +104,17 @@ fn units_of(cib: &Cib, node: &str) -> Units {
     let undiscovered: BTreeSet<&str> = limited.flat_map(constraint::referenced_resources).collect();
     let mut units = Units::default();
     for (at, rsc) in facts.rscs.enumerate() {
-        let agent = crate::terms::AgentName::new(&rsc.agent.class, None, &rsc.agent.kind);
-        if !rsc.is_primitive() || !systemd::is_unit(&agent) || !systemd::is_valid_name(&agent.kind)
-        {
+        let agent = AgentName::new(&rsc.agent.class, None, &rsc.agent.kind);
+        let has_unit = matches!(
+            agent.standard(),
+            Standard::Systemd | Standard::Service | Standard::Lsb
+        );
+        if !rsc.is_primitive() || !has_unit || !systemd::is_valid_name(&agent.kind) {
             continue;
         }
-        units.kinds.insert(rsc.agent.kind.to_string());
+        units
+            .kinds
+            .extend(systemd::is_unit(&agent).then(|| agent.kind.clone()));
         // The cluster itself may need a cloned unit, such as a VPN, before it can start anything.
         let top = &facts.rscs[facts.root_of(at)];
         let is_exclusive = top.clone_facts().is_none()
@@ -93,11 +122,19 @@ fn units_of(cib: &Cib, node: &str) -> Units {
             && [rsc, top]
                 .iter()
                 .all(|it| !undiscovered.contains(it.xml_id.as_str()));
-        let set = match rsc.flags.managed && !in_maintenance {
-            true => &mut units.exclusive.managed,
-            false => &mut units.exclusive.unmanaged,
-        };
-        set.extend(is_exclusive.then(|| systemd::unit_name(&rsc.agent.kind)));
+        let (name, all) = (systemd::unit_name(&agent.kind), &mut units.exclusive);
+        if !is_exclusive {
+            all.others.insert(name);
+        } else if rsc.flags.managed && !in_maintenance {
+            match systemd::is_unit(&agent) {
+                true => all.managed.insert(name),
+                false => all.scripts.insert(name),
+            };
+        } else {
+            all.elsewhere
+                .extend(is_owned_elsewhere(cib, rsc.xml_id.as_str(), node).then(|| name.clone()));
+            all.unmanaged.insert(name);
+        }
     }
     units
 }
@@ -107,20 +144,31 @@ pub(super) async fn run_loop(raft: Raft, me: NodeId, agent_env: AgentEnvironment
     if !agent_env.units.is_dir() {
         return;
     }
-    // A log that is still being replayed would release the units.
-    while raft.barrier().await.is_err() {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
     let (mut states, gate) = (raft.watch(), spawn_gate(agent_env.clone(), is_system));
+    // Asking systemd about every unit is too slow for each change of the configuration.
+    let (mut known, mut timeouts, mut refresh_at) = (None, None, Mono(0));
     loop {
+        // An outdated configuration would release units.
+        while !raft.removed() && raft.barrier().await.is_err() {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        if raft.removed() {
+            gate.send_replace(ExclusiveUnits::default());
+            return std::future::pending().await;
+        }
         let cib = states.borrow_and_update().cib.clone();
         let (input, node) = (cib.clone(), agent_env.node.clone());
         let read = tokio::task::spawn_blocking(move || units_of(&input, node.as_str()));
         let Ok(units) = read.await else { return };
-        gate.send_replace(units.exclusive);
-        let timeouts = read_timeouts(&agent_env, &units.kinds).await;
-        if let Some(timeouts) =
-            timeouts.filter(|it| recorded(&cib, me).is_some_and(|old| old != it))
+        if known.as_ref() != Some(&units) || Mono::now() >= refresh_at {
+            refresh_at = Mono::now().plus(REFRESH_INTERVAL.as_millis() as u64 / 2);
+            gate.send_replace(units.exclusive.clone());
+            timeouts = read_timeouts(&agent_env, &units.kinds).await;
+            known = Some(units);
+        }
+        if let Some(timeouts) = timeouts
+            .clone()
+            .filter(|it| recorded(&cib, me).is_some_and(|old| old != it))
         {
             let state = Element::new("node_state").with("id", me.to_string());
             let command = Command::modify("status", state.with(unit_timeouts::ATTRIBUTE, timeouts));
@@ -133,6 +181,7 @@ pub(super) async fn run_loop(raft: Raft, me: NodeId, agent_env: AgentEnvironment
                 .zip(cib.configuration())
                 .is_some_and(is_same)
                 || recorded(&now.cib, me) != recorded(&cib, me)
+                || now.was_removed(me)
         });
         if let Ok(Err(_)) = tokio::time::timeout(REFRESH_INTERVAL, changed).await {
             return;
@@ -143,7 +192,7 @@ pub(super) async fn run_loop(raft: Raft, me: NodeId, agent_env: AgentEnvironment
 fn has_units(cib: &Cib) -> bool {
     let all = cib.section("resources").into_iter();
     (all.flat_map(Element::descendants))
-        .any(|it| matches!(it.get("class"), Some("systemd" | "service")))
+        .any(|it| matches!(it.get("class"), Some("systemd" | "service" | "lsb")))
 }
 
 /// Returns this node's record, or `None` if it has no state yet.

@@ -5,6 +5,7 @@ mod cluster_link;
 mod guard_link;
 mod guard_upgrade;
 mod inherited;
+mod isolation;
 mod pace;
 mod perform;
 
@@ -407,6 +408,7 @@ impl Router {
         if let Some(local) = self.executor.local_resources().take_change() {
             self.step(Event::LocalResources(local)).await;
         }
+        self.update_isolation().await;
         let history = self.fencer.history();
         if !Arc::ptr_eq(&history, &self.announced.fencing_history) {
             self.announced.fencing_history = Arc::clone(&history);

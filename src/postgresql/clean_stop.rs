@@ -102,8 +102,9 @@ impl CleanStop {
     fn may_resume(&self, node: &str, marker: &Marker, record: Option<&Record>) -> bool {
         let was_primary = match marker.phase {
             // A restored copy has an earlier checkpoint, unless someone has started it since.
-            Phase::Primary | Phase::Elected => (marker.run)
-                .is_some_and(|it| it.started_s == self.started_s && it.checkpoint < self.checkpoint),
+            Phase::Primary | Phase::Elected => (marker.run).is_some_and(|it| {
+                it.started_s == self.started_s && it.checkpoint < self.checkpoint
+            }),
             Phase::Standby => marker.term == 0,
             Phase::Forked | Phase::Rewinding | Phase::Inconsistent => false,
         };
@@ -130,7 +131,10 @@ mod tests {
         let marker = |term, phase| Marker {
             term,
             phase,
-            run: Some(Run { started_s: 70, checkpoint: 500 }),
+            run: Some(Run {
+                started_s: 70,
+                checkpoint: 500,
+            }),
             has_failed_to_resume: false,
         };
         let record = Record {
@@ -146,7 +150,10 @@ mod tests {
         let (record, primary) = (Some(&record), marker(3, Phase::Primary));
         assert!(stop(2, 600).may_resume("p", &primary, record));
         assert!(!stop(2, 600).may_resume("a", &primary, record));
-        let started_by_hand = CleanStop { started_s: 71, ..stop(2, 600) };
+        let started_by_hand = CleanStop {
+            started_s: 71,
+            ..stop(2, 600)
+        };
         for restored in [stop(2, 499), stop(2, 500), started_by_hand] {
             assert!(!restored.may_resume("p", &primary, record));
             assert!(!restored.may_resume("p", &primary, None));

@@ -129,6 +129,7 @@ def lose_node(life, cut):
     wait_s = announced_wait_s(life, host)
     expected = Expected(life.allowance(wait_s), victim=host.name, opens_problem=True)
     cut(host)
+    life.watch.cut_off = host
     time.sleep(1)
     if not life.await_answer(life.allowance(wait_s) if wait_s <= LONGEST_WAIT_S else LONGEST_WAIT_S):
         if life.service(witness).get("state") == "running":
@@ -143,6 +144,8 @@ def lose_node(life, cut):
         life.await_answer(life.allowance())
     sh(f"ip link set {host.name} up", check=False)
     return_to_service(life, host)
+    life.cluster.any.run("crm cluster wait 120", check=False)
+    life.watch.cut_off = None
     return expected
 
 
@@ -211,7 +214,8 @@ def replace(life):
     life.await_nodes()
     helper.run("crm cluster wait 120", check=False)
     life.watch.outsider = None
-    return Expected(victim=old.name, opens_problem=True)
+    # The removal can be quicker than the report of the loss.
+    return Expected(victim=old.name, opens_problem=None)
 
 
 ADD, REMOVE = Step("add", add), Step("remove", remove)

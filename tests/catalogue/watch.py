@@ -53,6 +53,14 @@ class Client:
         return max((b[0] - a[0] for a, b in itertools.pairwise(answers) if b[1] > a[1] + 1), default=0)
 
 
+def accepts(address, port):
+    try:
+        socket.create_connection((address, port), 0.3).close()
+    except OSError:
+        return False
+    return True
+
+
 def ask_bystander():
     try:
         with socket.create_connection((BYSTANDER_ADDRESS, BYSTANDER_PORT), REQUEST_TIMEOUT_S) as connection:
@@ -69,6 +77,8 @@ class Watch:
         self.row, self.hosts, self.client_root = row, hosts, client_root
         # A host on which the cluster has no say yet.
         self.outsider = None
+        # A host that has lost its lease, and whose copy counts only if a client reaches it.
+        self.cut_off = None
         self.overlaps = []
         self.client, self.bystander = Client(lambda: self.request(ADDRESS)), Client(ask_bystander)
         repeat(self.note_overlap, 0.3)
@@ -80,7 +90,8 @@ class Watch:
 
     def serves(self, host):
         is_replica = self.row.replica_file and (host.namespaces.root / self.row.replica_file).exists()
-        return not is_replica and bool(listeners(host, self.row.port))
+        listens = not is_replica and bool(listeners(host, self.row.port))
+        return listens and (host is not self.cut_off or accepts(host.address, self.row.port))
 
     def servers(self):
         return [it for it in self.hosts if it.name != self.outsider and self.serves(it)]

@@ -273,7 +273,7 @@ impl<'a> CellRun<'a> {
         let has_device = self.cell.fencing == Fencing::Ipmi;
         let mut text = format!(
             "property stonith-enabled={has_device}
-             rsc_defaults resource-stickiness=1000 migration-threshold=2
+             rsc_defaults resource-stickiness=1000 migration-threshold=2 shared-storage=true
              op_defaults timeout=15s
              primitive app ocf:matrix:Writer params value=1 op monitor interval=3s
              primitive unit systemd:writer op monitor interval=3s

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use systole_host::clock::boot_us;
-use systole_host::net::gate::{GateControl, GateTables};
+use systole_host::net::gate::{Endpoint, GateControl, GateLease, GateTables};
 use systole_lab::cluster::{Cluster, Prober};
 use systole_lab::lab::{Lab, LabConfig};
 
@@ -258,8 +258,11 @@ fn damage_before_the_first_verification_is_found() {
     if !crate::has_programs(&["nft"]) {
         return;
     }
-    let (table, addresses) = ("systole_gate_800000", BTreeSet::from([VIP.into()]));
-    let mut control = GateControl::open(GateTables::new(0)).unwrap();
+    let (table, addresses) = (
+        "systole_gate_800000",
+        BTreeSet::from([Endpoint::Address(VIP.into())]),
+    );
+    let mut control = GateControl::open(GateTables::new(0, GateLease::Short)).unwrap();
     let mut is_found = |change: &str| {
         control.install(&addresses).unwrap();
         let nft = Command::new("/usr/sbin/nft").arg(change).status();

@@ -144,7 +144,9 @@ impl<'a> Logged<'a> {
             }
         }
         let it = Self { lab, cluster };
-        let text = (configuration.concat() + "rsc_defaults resource-stickiness=1000\n")
+        // The services of all hosts write to one log.
+        let text = (configuration.concat()
+            + "rsc_defaults resource-stickiness=1000 shared-storage=true\n")
             .replace("LOG", it.file("actions").to_str().unwrap())
             .replace("TICKS", it.file("ticks").to_str().unwrap());
         it.cluster.load(&text).unwrap();

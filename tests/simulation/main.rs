@@ -8,7 +8,8 @@ use std::process::Command;
 
 use systole_core::seeded::Bug;
 use systole_daemon::simulation::{
-    GENERATED, Profile, SCENARIOS, Scenario, find_detecting_seed, find_detecting_seed_in, run,
+    GENERATED, ISOLATION, Profile, SCENARIOS, Scenario, find_detecting_seed,
+    find_detecting_seed_in, run,
 };
 
 fn number(name: &str, usual: u64) -> u64 {
@@ -72,6 +73,13 @@ fn script_finds_its_bug() {
 }
 
 #[test]
+#[ignore = "takes minutes: .ci/simulation"]
+fn returning_node_keeps_its_gate_closed() {
+    let bug = Bug::GateReopened;
+    check_script(bug, &script_for(bug).expect("it has a script"));
+}
+
+#[test]
 fn invariants_hold_under_faults() {
     let (from, seeds) = (
         number("SYSTOLE_SIM_FROM", 1),
@@ -95,7 +103,11 @@ fn invariants_hold_under_faults() {
 fn takeover_is_safe_and_short_interruptions_cost_nothing() {
     let from = number("SYSTOLE_SIM_FROM", 1);
     let is_takeover = |it: &Scenario| it.profile != Profile::QuickStops;
-    for scenario in SCENARIOS.into_iter().filter(is_takeover) {
+    for scenario in SCENARIOS
+        .into_iter()
+        .filter(is_takeover)
+        .chain([ISOLATION[0]])
+    {
         for seed in from..from + number("SYSTOLE_SIM_SEEDS", 1) {
             let report = run(seed, Some(scenario), 0, false);
             assert_eq!(report.wrong, None, "{}", report.command_line());
@@ -147,6 +159,8 @@ fn common_takeover_bugs_are_found() {
         Bug::OwnershipIgnored,
         Bug::ShortRunLease,
         Bug::UnmanagedStopped,
+        Bug::IsolationAssumed,
+        Bug::GateLiftedEarly,
     ] {
         let found = find_detecting_seed(bug, 1..=64, 0).map(|it| (it.seed, it.scenario, it.wrong));
         println!("{bug:?}: {found:?}");

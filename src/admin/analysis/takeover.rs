@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::cib::Cib;
 use crate::cib::status::node_state::NodeState;
-use crate::coordinator::ownership::{self, LeaseExpiryAction, OwnershipEntry};
+use crate::coordinator::ownership::{self, Exposure, LeaseExpiryAction, OwnershipEntry};
 use crate::policy::facts::Facts;
 use crate::presence::Timing;
 use crate::rpc::ClusterStatus;
@@ -16,6 +16,8 @@ use crate::xml::Element;
 /// The time from a node's failure until one of its resources may start elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TakeoverDelay {
+    /// Milliseconds until the node's run lease has expired and its gate has cut the resource off.
+    Isolation(u64),
     /// Milliseconds until the node's watchdog has reset it.
     Watchdog(u64),
     /// Milliseconds until the node's run lease has expired and the time allowed for stopping the
@@ -32,7 +34,9 @@ impl TakeoverDelay {
     /// Returns the wait, excluding the time that a fence device takes.
     pub fn ms(self) -> Option<u64> {
         match self {
-            Self::Watchdog(ms) | Self::Budget(ms) | Self::Fencing(ms) => Some(ms),
+            Self::Isolation(ms) | Self::Watchdog(ms) | Self::Budget(ms) | Self::Fencing(ms) => {
+                Some(ms)
+            }
             Self::Confirmation => None,
         }
     }
@@ -40,6 +44,7 @@ impl TakeoverDelay {
     /// Returns the machine-readable name of this kind of delay.
     pub fn kind(self) -> &'static str {
         match self {
+            Self::Isolation(_) => "isolation",
             Self::Watchdog(_) => "watchdog",
             Self::Budget(_) => "stop-budget",
             Self::Fencing(_) => "fencing",
@@ -50,6 +55,9 @@ impl TakeoverDelay {
     /// Describes the wait as text.
     pub fn text(self) -> String {
         match self {
+            Self::Isolation(ms) => {
+                format!("after {} (its lease ends, which cuts it off)", readable(ms))
+            }
             Self::Watchdog(ms) => format!("after {} (watchdog)", readable(ms)),
             Self::Budget(ms) => format!("after {} (lease and stop budget)", readable(ms)),
             Self::Fencing(ms) => format!("after {} plus the fence device's time", readable(ms)),
@@ -104,7 +112,10 @@ pub fn takeover_delays(
                 }
                 LeaseExpiryAction::Ignore => continue,
                 LeaseExpiryAction::Stop | LeaseExpiryAction::Demote => {
-                    let budget = TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms + it.budget_ms));
+                    let budget = match it.isolation.ms() {
+                        Some(_) => TakeoverDelay::Isolation(lease_ms + it.wait_ms()),
+                        None => TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms + it.budget_ms)),
+                    };
                     watchdog
                         .filter(|it| it.ms() < budget.ms())
                         .unwrap_or(budget)
@@ -118,6 +129,18 @@ pub fn takeover_delays(
         *longest = delay.max(*longest);
     }
     delays
+}
+
+/// Says why a lost node must be given the time to stop a service.
+pub(crate) fn describe_exposure(exposure: Exposure) -> &'static str {
+    match exposure {
+        Exposure::SharedStorage => "it can write to storage that another node may write too",
+        Exposure::OutsideCgroup => "part of it may run outside its cgroup",
+        Exposure::OwnNetwork => "it has a network of its own, or a packet socket",
+        Exposure::NoGate => {
+            "its node's kernel cannot cut it off the network; that node's log says why"
+        }
+    }
 }
 
 fn owner_node_state<'a>(cib: &'a Cib, owner: OwnershipEntry<'_>) -> Option<&'a Element> {
@@ -190,7 +213,9 @@ pub fn describe_blocking_nodes(cib: &Cib, facts: &Facts) -> Vec<String> {
         };
         let delays = takeover_delays(cib, facts, None, &[node.to_owned()]);
         let timed_ms = |owner: &OwnershipEntry<'_>| match delays.get(owner.base_resource())? {
-            TakeoverDelay::Watchdog(ms) | TakeoverDelay::Budget(ms) => Some(*ms),
+            TakeoverDelay::Isolation(ms)
+            | TakeoverDelay::Watchdog(ms)
+            | TakeoverDelay::Budget(ms) => Some(*ms),
             TakeoverDelay::Fencing(_) | TakeoverDelay::Confirmation => None,
         };
         let all_ms: Option<Vec<u64>> = owners.iter().map(timed_ms).collect();

@@ -9,6 +9,7 @@ mod commit;
 mod copy;
 pub mod database;
 mod dry_run;
+mod failover_time;
 mod fencing;
 pub mod form;
 pub mod harm;
@@ -28,6 +29,7 @@ pub use commit::{
 };
 pub use copy::InMemoryCib;
 pub use dry_run::rebase;
+pub use failover_time::describe_failover;
 pub use fencing::{
     is_two_node_mode, manual_confirmation_warning, missing_fence_device_warning,
     why_confirmation_unneeded,

@@ -62,7 +62,7 @@ pub struct ResourceOutcome {
     pub worst_ms: Option<u64>,
     /// Delay from the failure to the start of recovery, excluding the fence device's own time.
     pub wait_ms: Option<u64>,
-    /// What ends the delay in `wait_ms`: `fencing`, `watchdog`, `stop-budget` or `confirmation`.
+    /// What ends the delay in `wait_ms`: `fencing`, `watchdog`, `isolation`, `stop-budget` or `confirmation`.
     pub wait_for: Option<&'static str>,
 }
 

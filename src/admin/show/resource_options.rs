@@ -254,6 +254,12 @@ const OTHER_META_ATTRIBUTES: &[Opt] = &[
         "longest delay of a restart",
     ),
     opt(
+        "shared-storage",
+        "boolean",
+        Some("false"),
+        "whether a failover without fencing must wait for the stop, because other nodes can write the same data",
+    ),
+    opt(
         "stop-grace",
         "duration",
         None,

@@ -5,7 +5,7 @@ use crate::{
     analysis::explain::{ExplainContext, agent_output},
     analysis::two_nodes,
     args::{ServiceArgs, ServiceCommand},
-    change::{ChangeRequest, NewService, await_service, remove_service},
+    change::{ChangeRequest, NewService, await_service, describe_failover, remove_service},
     cib::Cib,
     failure::Failure,
     reports::services::{ProblemReport, ServiceHealth, list_problems, list_services},
@@ -86,8 +86,18 @@ fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
     if !shell.access.live() {
         return Ok(());
     }
-    match await_service(&mut *shell.access, &name) {
-        Ok(node) => shell.print_line(&format!("{name} serves on {node}")),
+    let served = await_service(&mut *shell.access, &name).and_then(|node| {
+        let failover = match describe_failover(&mut *shell.access, &name) {
+            Err(failure) if force => Some(failure.message),
+            described => described?,
+        };
+        Ok(format!(
+            "{name} serves on {node}{}",
+            failover.map(|it| format!("; {it}")).unwrap_or_default()
+        ))
+    });
+    match served {
+        Ok(text) => shell.print_line(&text),
         Err(failure) if failure.exit == CrmExit::ERROR && !force => {
             let context = ExplainContext::load_current(&mut *shell.access)?;
             let outputs = context

@@ -2,41 +2,24 @@
 //!
 //! Finding processes in the cgroup does not prove containment: an agent may leave a helper there
 //! and have another daemon run the service. A resource therefore counts as not contained if a
-//! process appeared outside the cgroup during the resource's start and is still alive. It also
-//! counts as not contained if the cgroup holds a client of another supervisor, such as
-//! `docker run`. An unrelated process can make a contained resource appear not contained, but this
-//! error only makes a failover slower.
+//! process appeared outside the cgroup during the resource's start and is still alive, unless it has
+//! an explanation of its own. It also counts as not contained if the cgroup holds a client of another
+//! supervisor, such as `docker run`. A false doubt only makes a failover slower.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::DirEntryExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::XattrFlags;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Client programs, such as `docker`, that stay in the foreground while the actual service runs in
-/// another cgroup.
-const DELEGATING_CLIENTS: [&str; 14] = [
-    "conmon",
-    "crun",
-    "ctr",
-    "docker",
-    "docker-compose",
-    "lxc-start",
-    "machinectl",
-    "nerdctl",
-    "podman",
-    "podman-compose",
-    "runc",
-    "systemd-nspawn",
-    "systemd-run",
-    "virsh",
-];
+use crate::executor::agent::systemd;
+use crate::process::ControlGroup;
 
-/// The extended attribute that marks a cgroup as verified, so that the result survives daemon
-/// restarts.
-const VERIFIED_XATTR: &str = "user.systole.contained";
+/// Where logind describes its sessions.
+const SESSIONS: &str = "/run/systemd/sessions";
+/// Programs with which a script keeps a unit active while its service runs elsewhere.
+const IDLE_PROGRAMS: [&str; 5] = ["bash", "dash", "sh", "sleep", "tail"];
 
 /// The unit of times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: u64 = 100;
@@ -66,14 +49,13 @@ pub(super) struct Process {
     started: Ticks,
 }
 
-/// The state of another resource whose cgroup gained a process while the examined resource was
-/// starting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum CgroupOwnerState {
-    /// The resource was also starting, which accounts for any new process in its cgroup.
-    Starting,
-    /// The resource was already running.
-    Running,
+/// The processes that were created during a start, and that no other explanation fits.
+#[derive(Debug, Default)]
+pub(super) struct Newcomers {
+    /// The cgroups of the sessions that `su` and its relatives have opened, relative to the root.
+    pub(super) sessions: BTreeSet<String>,
+    /// The processes anywhere else.
+    pub(super) outsiders: Vec<Process>,
 }
 
 /// A view of the processes in `/proc`.
@@ -123,16 +105,20 @@ impl ProcessTable {
             .is_some_and(|now| now.started == process.started)
     }
 
-    /// Returns the processes created at or after `since` that no resource accounts for, or `None`
-    /// if `/proc` cannot be listed. `owner` is called with each component of a process's cgroup
-    /// path.
-    pub(super) fn unaccounted_processes(
+    fn cgroup_of(&self, pid: u32) -> Option<String> {
+        let cgroups = self.read(pid, "cgroup")?;
+        (cgroups.lines()).find_map(|line| Some(line.strip_prefix("0::")?.to_owned()))
+    }
+
+    /// Returns what was created at or after `since`, or `None` if `/proc` cannot be listed.
+    /// `is_starting` is called with each component of a process's cgroup path.
+    pub(super) fn newcomers(
         &mut self,
         since: Ticks,
-        owner: impl Fn(&str) -> Option<CgroupOwnerState>,
-    ) -> Option<Vec<Process>> {
+        is_starting: impl Fn(&str) -> bool,
+    ) -> Option<Newcomers> {
         let previous = std::mem::take(&mut self.started);
-        let mut outsiders = Vec::new();
+        let mut found = Newcomers::default();
         for entry in fs::read_dir(&self.root).ok()?.flatten() {
             let Some(pid) = entry.file_name().to_str().and_then(|it| it.parse().ok()) else {
                 continue;
@@ -153,52 +139,107 @@ impl ProcessTable {
             {
                 continue;
             }
-            let cgroups = self.read(pid, "cgroup").unwrap_or_default();
-            let path = cgroups.lines().find_map(|line| line.strip_prefix("0::"));
-            let owner = path.and_then(|path| path.rsplit('/').find_map(&owner));
-            outsiders.extend(self.process(pid).filter(|it| match owner {
-                Some(CgroupOwnerState::Starting) => false,
-                // The process is in the cgroup of a resource that was already running. If it has
-                // the same name as its parent, assume that it is a worker of that resource.
-                // Otherwise it may be the starting service itself, spawned by a supervisor in that
-                // cgroup.
-                Some(CgroupOwnerState::Running) => {
-                    self.process(it.parent).is_none_or(|p| p.name != it.name)
+            let cgroup = self.cgroup_of(pid).unwrap_or_default();
+            if cgroup.split('/').any(&is_starting) {
+                continue;
+            }
+            let unit = cgroup.rsplit('/').next().unwrap_or_default();
+            match unit
+                .strip_prefix("session-")
+                .and_then(|it| it.strip_suffix(".scope"))
+            {
+                Some(id) if changes_user(&Path::new(SESSIONS).join(id)) => {
+                    found.sessions.extend([cgroup])
                 }
-                // Kernel workers are transient and ignored. Other kernel threads, such as nfsd, are
-                // services.
-                None => !it.name.starts_with("kworker"),
-            }));
+                // Someone has logged in, or works in a shell.
+                Some(_) => {}
+                None => found.outsiders.extend(
+                    self.process(pid)
+                        .filter(|it| !self.is_explained(it, since, &cgroup)),
+                ),
+            }
         }
-        Some(outsiders)
+        Some(found)
     }
 
-    /// Returns a process in the cgroup that is only a client of a service running elsewhere, such
-    /// as `docker run`.
-    pub(super) fn delegating_client(&self, cgroup: &Path) -> Option<Process> {
-        let pids = fs::read_to_string(cgroup.join("cgroup.procs")).unwrap_or_default();
-        let pids: BTreeSet<u32> = pids.lines().filter_map(|it| it.parse().ok()).collect();
-        let mut processes = pids.into_iter().filter_map(|pid| self.process(pid));
-        processes.find(|it| DELEGATING_CLIENTS.contains(&it.name.as_str()))
+    /// Whether a new process would exist without the start. One that a supervisor has spawned may
+    /// be the starting service itself.
+    fn is_explained(&self, process: &Process, since: Ticks, cgroup: &str) -> bool {
+        let parent = |it: &Process| {
+            self.process(it.parent)
+                .filter(|parent| parent.pid != it.pid)
+        };
+        let line = std::iter::successors(Some(process.clone()), parent);
+        let first = line.take_while(|it| it.started >= since).last();
+        let first = first.as_ref().unwrap_or(process);
+        match first.parent {
+            // It has entered this container from outside.
+            0 => true,
+            1 => systemd::runs_by_itself(cgroup),
+            // Kernel workers are transient. Other kernel threads, such as nfsd, are services.
+            _ if first.name.starts_with("kworker") => true,
+            _ => parent(first).is_some_and(|it| first.name.starts_with(&it.name)),
+        }
+    }
+
+    fn processes_in(&self, cgroups: &[ControlGroup]) -> Vec<Process> {
+        let pids = cgroups.iter().flat_map(ControlGroup::all_pids);
+        pids.filter_map(|pid| self.process(pid.cast_unsigned()))
+            .collect()
+    }
+
+    /// Finds out what runs in these cgroups.
+    pub(super) fn survey(&self, cgroups: &[ControlGroup]) -> Survey {
+        let processes = self.processes_in(cgroups);
+        let monitors = processes.iter().filter(|it| it.name == "conmon");
+        let children =
+            monitors.filter_map(|it| self.read(it.pid, &format!("task/{}/children", it.pid)));
+        let children =
+            children.flat_map(|it| Vec::from_iter(it.split_whitespace().flat_map(str::parse)));
+        let containers = children
+            .filter_map(|pid| ControlGroup::find(&self.cgroup_of(pid).filter(|it| it != "/")?));
+        let containers = Vec::from_iter(containers);
+        let clients = Vec::from_iter(
+            processes
+                .iter()
+                .filter(|it| ControlGroup::is_delegating_client(&it.name)),
+        );
+        let is_podman = |it: &&Process| ["conmon", "podman"].contains(&it.name.as_str());
+        Survey {
+            has_client: !clients.is_empty(),
+            hides_service: !clients.is_empty()
+                && (containers.is_empty() || !clients.iter().all(is_podman)),
+            has_server: processes
+                .iter()
+                .any(|it| !IDLE_PROGRAMS.contains(&it.name.as_str())),
+            containers,
+        }
     }
 }
 
-/// Whether the cgroup or any of its descendants contains a process.
-pub(super) fn is_populated(cgroup: &Path) -> bool {
-    let events = fs::read_to_string(cgroup.join("cgroup.events"));
-    events.is_ok_and(|text| text.lines().any(|line| line == "populated 1"))
+/// What runs in a resource's cgroups.
+#[derive(Debug)]
+pub(super) struct Survey {
+    /// Whether a process is only the client of a service that runs elsewhere, as `docker run` is.
+    pub(super) has_client: bool,
+    /// Whether it is unknown where that service runs.
+    pub(super) hides_service: bool,
+    /// Whether there is more than a waiting script.
+    pub(super) has_server: bool,
+    /// The cgroups of the containers that podman runs for the resource.
+    pub(super) containers: Vec<ControlGroup>,
 }
 
-/// Records whether the resource's start left all its processes inside this cgroup. If the write
-/// fails, the next daemon finds no record and treats the resource as not contained.
-pub(super) fn set_verified(cgroup: &Path, is_verified: bool) {
-    let _ = match is_verified {
-        true => rustix::fs::setxattr(cgroup, VERIFIED_XATTR, b"1", XattrFlags::empty()),
-        false => rustix::fs::removexattr(cgroup, VERIFIED_XATTR),
-    };
+/// Whether the session with this file is that of a program which runs a command as another user.
+fn changes_user(session: &Path) -> bool {
+    let text = fs::read_to_string(session).unwrap_or_default();
+    let mut services = text.lines().filter_map(|it| it.strip_prefix("SERVICE="));
+    services.any(|it| ["su", "sudo", "runuser"].contains(&it.split('-').next().unwrap_or(it)))
 }
 
-/// Whether [`set_verified`] has marked this cgroup as verified.
-pub(super) fn is_verified(cgroup: &Path) -> bool {
-    rustix::fs::getxattr(cgroup, VERIFIED_XATTR, &mut [0_u8; 1][..]).is_ok()
+/// Whether an agent may have left its service in a session.
+pub(super) fn has_sessions() -> bool {
+    let mut sessions = fs::read_dir(SESSIONS).into_iter().flatten().flatten();
+    // The other files are pipes.
+    sessions.any(|it| it.path().extension().is_none() && changes_user(&it.path()))
 }

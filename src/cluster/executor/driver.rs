@@ -2,6 +2,7 @@
 //! agent.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -9,6 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::OptionFuture;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::{self, Mono};
@@ -32,12 +34,16 @@ mod file_version;
 mod health;
 mod journal_store;
 mod logging;
+mod queued_stops;
+mod stray_copy;
 
 use failure_watch::FailureWatch;
 use file_version::FileVersion;
 use health::ServiceCheck;
 use journal_store::JournalStore;
 use logging::{log_failure, log_success, record_result_metrics};
+use queued_stops::StopProgress;
+use stray_copy::OwnerLookup;
 use systole_protocol::executor::{AttributeReader, read_journal, read_metadata, run_masked};
 pub use systole_protocol::executor::{metadata_text, run_agent, run_agent_with_output};
 
@@ -128,6 +134,7 @@ pub struct Handle {
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
     attributes: Arc<OnceLock<AttributeReader>>,
+    owners: OwnerLookup,
     units: UnitAdopter,
     inherited: Arc<Mutex<Option<InheritedResources>>>,
 }
@@ -164,6 +171,12 @@ impl Handle {
     {
         self.attributes
             .get_or_init(|| AttributeReader(Arc::new(move |name| Box::pin(read(name)))));
+    }
+
+    /// Sets how to find out whether only other nodes own a resource.
+    #[doc(hidden)]
+    pub fn set_owner_lookup(&self, is_elsewhere: impl Fn(&RscId) -> bool + Send + Sync + 'static) {
+        self.owners.set(is_elsewhere);
     }
 
     /// The resources that may run on this node.
@@ -223,6 +236,9 @@ impl Handle {
 const EVENT_QUEUE_CAPACITY: usize = 1024;
 /// The reports of a step share a write, so it takes all queued events, up to this many.
 const MAX_EVENTS_PER_STEP: usize = 32;
+
+/// How often the processes of a unit are examined while it starts.
+const SLOW_START_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts the executor and returns a receiver for its requests to the daemon. The channel has no
 /// capacity limit, because the executor and the daemon could otherwise block on each other. In
@@ -287,11 +303,13 @@ pub fn start(
         local: Arc::clone(&local),
         steps: Arc::clone(&steps),
         attributes: Arc::default(),
+        owners: OwnerLookup::default(),
+        stop_progress: StopProgress::default(),
         guard: config.guard,
         ready: config.ready,
     };
     let attributes = Arc::clone(&driver.attributes);
-    let inherited = Arc::clone(&driver.inherited);
+    let (inherited, owners) = (Arc::clone(&driver.inherited), driver.owners.clone());
     tokio::spawn(driver.run(inbox));
     (
         Handle {
@@ -302,6 +320,7 @@ pub fn start(
             local,
             steps,
             attributes,
+            owners,
             units,
             inherited,
         },
@@ -343,6 +362,7 @@ struct ExecutorDriver {
     machine: Machine,
     journal_store: JournalStore,
     failure_watch: FailureWatch,
+    stop_progress: StopProgress,
     newest_term: Arc<AtomicU64>,
     /// Cached metadata, with the version of the agent file that it was read from.
     metadata_cache: BTreeMap<AgentName, (FileVersion, Arc<Metadata>)>,
@@ -360,6 +380,7 @@ struct ExecutorDriver {
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
     attributes: Arc<OnceLock<AttributeReader>>,
+    owners: OwnerLookup,
     units: UnitAdopter,
     inherited: Arc<Mutex<Option<InheritedResources>>>,
     guard: Option<GuardNotifier>,
@@ -537,10 +558,13 @@ impl ExecutorDriver {
         self.units.begin(&call);
         self.failure_watch.begin(&call, group.as_ref());
         let is_first_run = self.machine.is_first_run(&call.rsc);
-        let unit = systemd::is_unit(&call.agent).then(|| (self.units.clone(), call.clone()));
+        let unit =
+            systemd::unit_of(&agent_env, &call.agent).map(|_| (self.units.clone(), call.clone()));
+        let stray_stop = (self.owners.stop_for_stray_copy(&agent_env, &call))
+            .filter(|it| self.units.is_managed(&it.rsc) && !self.machine.is_isolated);
         let local = Arc::clone(&self.local);
         let attributes = self.attributes.get().cloned();
-        let observed = local.begin_observation(&call, group.as_ref());
+        let observed = local.begin_observation(&agent_env, &call, group.as_ref());
         let ready = self.ready.clone().filter(|_| {
             matches!(call.task, Verb::Start | Verb::MigrateFrom)
                 || super::history::adds_addresses(&call.agent, &call.task)
@@ -552,6 +576,7 @@ impl ExecutorDriver {
         let masker = SecretMasker::with_private_names(private.map(|it| it.name.as_str()));
         let abort_start = (self.machine.journal.has_interrupted_start(&call.rsc))
             .then(|| self.process_killer(vec![call.rsc.clone()]));
+        let (stop_progress, is_isolated) = (self.stop_progress.clone(), self.machine.is_isolated);
         tokio::spawn(async move {
             // Short-lived actions leave no processes behind, so they skip the cost of joining a
             // control group.
@@ -561,10 +586,7 @@ impl ExecutorDriver {
                 Verb::Monitor | Verb::Notify => !repairs,
                 _ => call.task == Verb::Stop,
             };
-            let (is_stop, run_group) = (
-                call.task == Verb::Stop,
-                group.clone().filter(|_| !is_short_lived),
-            );
+            let (task, run_group) = (call.task.clone(), group.clone().filter(|_| !is_short_lived));
             let mut may_run = wait_for_guard(guard_notice, call.timeout_ms).await;
             if let (Some(ready), Ok(())) = (ready, &may_run) {
                 may_run = run_pre_start_hook(ready, &mut call).await;
@@ -575,6 +597,17 @@ impl ExecutorDriver {
                     let labels = (call.agent.to_string(), call.task.to_string());
                     let check = ServiceCheck::of(&call, is_first_run);
                     let mut stop = std::pin::pin!(wait_for_stop_request(stop).fuse());
+                    let timer = (!is_isolated)
+                        .then(|| stop_progress.take_timeout(&mut call))
+                        .flatten();
+                    let mut timed_out = None;
+                    let end = async {
+                        let expired = OptionFuture::from(timer.map(|it| it.expired()));
+                        tokio::select! {
+                            () = &mut stop => {}
+                            Some(outcome) = expired => timed_out = Some(outcome),
+                        }
+                    };
                     let run = run_masked(
                         &agent_env,
                         call,
@@ -582,11 +615,37 @@ impl ExecutorDriver {
                         attributes,
                         run_group,
                         Some(registry_dir),
-                        &mut stop,
+                        end,
                     );
-                    let (mut outcome, mut output) = run.await;
+                    let watch_start = async {
+                        while task == Verb::Start && unit.is_some() {
+                            tokio::time::sleep(SLOW_START_INTERVAL).await;
+                            local.observe_slow_start(&agent_env, &observed);
+                        }
+                        std::future::pending::<Infallible>().await
+                    };
+                    let mut watch_start = std::pin::pin!(watch_start);
+                    let (mut outcome, mut output) = tokio::select! {
+                        result = run => result,
+                        never = &mut watch_start => match never {},
+                    };
+                    if let Some(timed_out) =
+                        timed_out.filter(|_| outcome.status == ExecStatus::Cancelled)
+                    {
+                        outcome = Outcome {
+                            run_ms: outcome.run_ms,
+                            ..timed_out
+                        };
+                    }
+                    stop_progress.note(&task, &outcome);
                     if let Some(check) = check {
-                        outcome = check.apply(&agent_env, outcome, stop).await;
+                        outcome = tokio::select! {
+                            outcome = check.apply(&agent_env, outcome, &mut stop) => outcome,
+                            never = &mut watch_start => match never {},
+                        };
+                    }
+                    if let Some(call) = stray_stop {
+                        outcome = stray_copy::stop(&agent_env, call, outcome, stop).await;
                     }
                     if let Some((_, call)) = &unit {
                         output = read_journal(&agent_env, call, &outcome).await;
@@ -606,7 +665,9 @@ impl ExecutorDriver {
             if let Some((units, call)) = unit {
                 units.end(&call, &outcome);
             }
-            if let Some(group) = group.filter(|_| is_stop) {
+            let has_ended =
+                task == Verb::Stop || outcome.rc != OcfExit::OK && !local.may_run(&observed);
+            if let Some(group) = group.filter(|_| has_ended) {
                 group.remove();
             }
 

@@ -1,16 +1,31 @@
-//! Tracks which resources may be running on this node, and whether each one is contained. A
-//! resource is contained if killing its cgroup stops it. The node's stop budgets are derived from
-//! this information.
+//! Tracks which resources may be running on this node, whether each one is contained, and what the
+//! gate must cover to cut it off. A resource is contained if killing its cgroup stops it. The node's
+//! commitments are derived from this information.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use systole_host::net::gate::{Endpoint, Exposure};
+use systole_host::vip::list;
 
 use super::agent::{AgentEnvironment, systemd};
-use super::containment::{self, CgroupOwnerState, Process, ProcessTable, Ticks};
+use super::containment::{self, Process, ProcessTable, Survey, Ticks};
+use super::reach;
 use super::types::{Invocation, Outcome};
+use crate::clock::Mono;
 use crate::process::ControlGroup;
 use crate::terms::{ExecStatus, RscId, Verb};
+
+/// What the gate must cover to cut a resource off, or why that would not be enough.
+type Footprint = Result<Arc<[Endpoint]>, Exposure>;
+/// The footprints of the local resources, as far as they are known.
+pub type Footprints = BTreeMap<RscId, Footprint>;
+
+/// The note on a resource's cgroup that names the sessions which its start has opened.
+const SESSIONS_NOTE: &str = "user.systole.sessions";
+/// The pause between two searches of a service's files is this multiple of their duration.
+const REACH_PAUSE_FACTOR: u64 = 200;
 
 /// If a process outside the cgroup is still alive this many seconds after the start, it is assumed
 /// to be part of the service. The resource then counts as not contained even after that process
@@ -36,6 +51,12 @@ struct State {
     stop_times: BTreeMap<RscId, i64>,
     processes: ProcessTable,
     has_changed: bool,
+    /// What was last seen of each resource, and when its files are searched again.
+    reach: BTreeMap<RscId, (Footprint, Mono)>,
+    /// Whether that is the whole resource.
+    is_whole: BTreeMap<RscId, bool>,
+    /// Whether one of these two has changed.
+    has_new_footprints: bool,
     /// The log index of this node's last report.
     report_index: u64,
     /// IP addresses held under the short lease, and the file in which the guard process publishes
@@ -55,9 +76,59 @@ enum ContainmentEvidence {
 /// Processes that a start may have left outside its cgroup. Most are unrelated and exit soon.
 #[derive(Debug)]
 struct StrayProcesses {
-    cgroup: PathBuf,
+    site: Site,
     outsiders: Vec<Process>,
     until: Ticks,
+}
+
+/// Where a resource's service is expected.
+#[derive(Debug, Clone, Default)]
+struct Site {
+    /// The existing cgroups. The first one has the notes.
+    cgroups: Vec<ControlGroup>,
+    unit: Option<systemd::UnitSite>,
+}
+
+impl Site {
+    fn of(agent_env: &AgentEnvironment, call: &CallObservation) -> Self {
+        let unit = (call.unit.as_ref()).and_then(|it| systemd::unit_site(agent_env, it));
+        let own = call.cgroup.iter().filter_map(|it| match it {
+            ServiceCgroup::Agent(path) | ServiceCgroup::Child(path) => {
+                Some(ControlGroup::at(path.clone()))
+            }
+            ServiceCgroup::Unit(_) => None,
+        });
+        Self {
+            cgroups: own
+                .chain(unit.iter().flat_map(|it| it.cgroups.clone()))
+                .collect(),
+            unit,
+        }
+    }
+
+    fn sessions(&self) -> Vec<ControlGroup> {
+        let note = self.cgroups.first().and_then(|it| it.note(SESSIONS_NOTE));
+        (note.iter().flat_map(|it| it.lines()))
+            .filter_map(ControlGroup::find)
+            .collect()
+    }
+
+    fn is_populated(&self) -> bool {
+        self.cgroups.iter().any(ControlGroup::is_populated)
+    }
+
+    /// Whether the service is here, or will be when something activates it.
+    fn has_service(&self) -> bool {
+        self.is_populated()
+            || self.unit.as_ref().is_some_and(|it| it.is_on_demand)
+            || self.sessions().iter().any(ControlGroup::is_populated)
+    }
+
+    fn set_verdict(&self, holds_service: bool) {
+        self.cgroups
+            .iter()
+            .for_each(|it| it.set_verdict(holds_service));
+    }
 }
 
 impl LocalResourceTracker {
@@ -76,6 +147,21 @@ impl LocalResourceTracker {
             .iter()
             .map(|id| (id.clone(), state.contained.contains(id)));
         has_changed.then(|| entries.collect())
+    }
+
+    /// Returns `None` if nothing has changed since the last call.
+    pub fn take_footprints(&self) -> Option<Footprints> {
+        let mut state = self.state();
+        std::mem::take(&mut state.has_new_footprints).then(|| {
+            let known = state
+                .is_whole
+                .iter()
+                .filter_map(|(rsc, is_whole)| match is_whole {
+                    true => Some((rsc.clone(), state.reach.get(rsc)?.0.clone())),
+                    false => Some((rsc.clone(), Err(Exposure::OutsideCgroup))),
+                });
+            known.filter(|it| state.may_run.contains(&it.0)).collect()
+        })
     }
 
     /// Sets the IP addresses that are held under the short lease, and the file that holds the
@@ -124,12 +210,18 @@ impl LocalResourceTracker {
 
     pub(super) fn set_may_run(&self, rsc: &RscId, may_run: bool) {
         let mut state = self.state();
-        state.has_changed |= set_membership(&mut state.may_run, rsc, may_run);
+        let has_changed = set_membership(&mut state.may_run, rsc, may_run);
+        state.has_changed |= has_changed;
+        state.has_new_footprints |= has_changed;
         if !may_run {
             state.contained.remove(rsc);
-            state.evidence.remove(rsc);
-            state.strays.remove(rsc);
+            state.forget_run(rsc);
         }
+    }
+
+    /// Whether the resource of a call may have been running before it.
+    pub(super) fn may_run(&self, call: &CallObservation) -> bool {
+        self.state().may_run.contains(&call.rsc)
     }
 
     /// Tells the native agent that it holds an address under the short lease.
@@ -150,6 +242,7 @@ impl LocalResourceTracker {
     /// Notes that an agent is about to run, and returns what [`Self::observe`] needs afterwards.
     pub(super) fn begin_observation(
         &self,
+        agent_env: &AgentEnvironment,
         call: &Invocation,
         group: Option<&ControlGroup>,
     ) -> CallObservation {
@@ -163,7 +256,22 @@ impl LocalResourceTracker {
             path if runs_child => path.map(ServiceCgroup::Child),
             path => path.map(ServiceCgroup::Agent),
         };
-        self.begin_observation_in(&call.rsc, &call.task, cgroup, Ticks::now())
+        let mut observation =
+            self.begin_observation_in(&call.rsc, &call.task, cgroup, Ticks::now());
+        observation.unit = systemd::unit_of(agent_env, &call.agent);
+        observation.is_address =
+            list::is_agent(&call.agent) || call.agent.kind.starts_with("IPaddr");
+        // An address is known before it exists. A reload adds some to a list.
+        if observation.is_address
+            && !matches!(call.task, Verb::Stop | Verb::Notify)
+            && !call.is_recurring()
+        {
+            let endpoints = list::endpoints_of(&call.agent, &call.params);
+            let mut state = self.state();
+            state.set_reach(&call.rsc, endpoints.ok_or(Exposure::OwnNetwork), Mono(0));
+            state.set_whole(&call.rsc, true);
+        }
+        observation
     }
 
     fn begin_observation_in(
@@ -175,12 +283,13 @@ impl LocalResourceTracker {
     ) -> CallObservation {
         if let Some(cgroup) = cgroup.as_ref().filter(|_| *task == Verb::Start) {
             if let ServiceCgroup::Agent(path) = cgroup {
-                containment::set_verified(path, false);
+                let own = ControlGroup::at(path.clone());
+                own.set_verdict(false);
+                own.set_note(SESSIONS_NOTE, "");
             }
             let mut state = self.state();
             state.start_ends.insert(cgroup.name(), Ticks(u64::MAX));
-            state.evidence.remove(rsc);
-            state.strays.remove(rsc);
+            state.forget_run(rsc);
             let is_child = matches!(cgroup, ServiceCgroup::Child(_));
             state.has_changed |= set_membership(&mut state.contained, rsc, is_child);
         }
@@ -188,6 +297,8 @@ impl LocalResourceTracker {
             rsc: rsc.clone(),
             task: task.clone(),
             cgroup,
+            unit: None,
+            is_address: false,
             began: now,
         }
     }
@@ -199,67 +310,143 @@ impl LocalResourceTracker {
         call: &CallObservation,
         outcome: &Outcome,
     ) {
-        let path = call.cgroup.as_ref().and_then(|cgroup| match cgroup {
-            ServiceCgroup::Agent(path) | ServiceCgroup::Child(path) => Some(path.clone()),
-            ServiceCgroup::Unit(unit) => systemd::containing_cgroup(agent_env, unit),
-        });
-        self.observe_at(call, path.as_deref(), outcome, Ticks::now());
+        if call.is_address || !matches!(call.task, Verb::Start | Verb::Monitor) {
+            return;
+        }
+        let site = Site::of(agent_env, call);
+        self.observe_at(call, &site, outcome, Ticks::now());
+        if is_running(outcome) {
+            self.measure_reach(&call.rsc, &site);
+        }
     }
 
-    fn observe_at(
-        &self,
-        call: &CallObservation,
-        path: Option<&Path>,
-        outcome: &Outcome,
-        now: Ticks,
-    ) {
-        let is_running =
-            outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
-        let Some(cgroup) = &call.cgroup else { return };
+    /// Lets the gate cover a unit that is still starting, if its stop could end nothing elsewhere.
+    pub(super) fn observe_slow_start(&self, agent_env: &AgentEnvironment, call: &CallObservation) {
+        let site = Site::of(agent_env, call);
+        if site.unit.as_ref().is_some_and(|it| it.is_plain) {
+            self.measure_reach(&call.rsc, &site);
+            let mut state = self.state();
+            let survey = state.processes.survey(&site.cgroups);
+            state.set_whole(&call.rsc, survey.has_server && !survey.hides_service);
+        }
+    }
+
+    /// It may wait for a disk, so it holds no lock meanwhile.
+    fn measure_reach(&self, rsc: &RscId, site: &Site) {
+        // A restart by hand would leave the cgroups that the gate knows.
+        if !site.has_service() || site.unit.as_ref().is_some_and(|it| !it.is_stable) {
+            let mut state = self.state();
+            state.has_new_footprints |= state.reach.remove(rsc).is_some();
+            return;
+        }
+        let containers = ProcessTable::default().survey(&site.cgroups).containers;
+        let cgroups = [site.cgroups.clone(), site.sessions(), containers].concat();
+        let (began, last) = (Mono::now(), self.state().reach.get(rsc).cloned());
+        let (exposure, due) = match last.filter(|it| began < it.1) {
+            Some((footprint, due)) => (footprint.err(), due),
+            None => {
+                let pids = Vec::from_iter(cgroups.iter().flat_map(ControlGroup::all_pids));
+                let exposure = reach::find_exposure(&pids);
+                (
+                    exposure,
+                    began.plus(Mono::now().since(began) * REACH_PAUSE_FACTOR),
+                )
+            }
+        };
+        let ports = site
+            .unit
+            .iter()
+            .flat_map(|it| &it.ports)
+            .map(|it| Endpoint::Port(*it));
+        let ids = cgroups
+            .iter()
+            .filter_map(|it| it.id().map(Endpoint::Cgroup));
+        let footprint = exposure.map_or_else(|| Ok(ids.chain(ports).collect()), Err);
+        self.state().set_reach(rsc, footprint, due);
+    }
+
+    fn observe_at(&self, call: &CallObservation, site: &Site, outcome: &Outcome, now: Ticks) {
+        let is_running = is_running(outcome);
         let mut state = self.state();
+        let Some(cgroup) = &call.cgroup else {
+            return state.set_whole(&call.rsc, false);
+        };
         match call.task {
             Verb::Start if is_running => drop(state.start_ends.insert(cgroup.name(), now)),
             Verb::Start => {
                 state.start_ends.remove(&cgroup.name());
                 return;
             }
-            Verb::Monitor if is_running => {
-                state.start_ends.entry(cgroup.name()).or_insert(Ticks(0));
-            }
+            Verb::Monitor if is_running => {}
             _ => return,
         }
-        match (cgroup, path) {
-            (_, None) => state.has_changed |= state.contained.remove(&call.rsc),
-            (ServiceCgroup::Child(_), Some(path)) => {
-                (state.evidence).insert(call.rsc.clone(), ContainmentEvidence::Verified);
-                state.update_containment(&call.rsc, path);
+        match cgroup {
+            _ if site.cgroups.is_empty() => {
+                state.has_changed |= state.contained.remove(&call.rsc);
+                state.set_whole(&call.rsc, false);
             }
-            (_, Some(path)) if call.task == Verb::Start => state.examine_start(call, path),
-            (_, Some(path)) => state.update_containment(&call.rsc, path),
+            ServiceCgroup::Child(_) => {
+                (state.evidence).insert(call.rsc.clone(), ContainmentEvidence::Verified);
+                state.update_containment(&call.rsc, site);
+            }
+            _ if call.task == Verb::Start => state.examine_start(call, site),
+            _ => state.update_containment(&call.rsc, site),
         }
     }
 }
 
+fn is_running(outcome: &Outcome) -> bool {
+    outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8)
+}
+
 impl State {
-    fn examine_start(&mut self, call: &CallObservation, cgroup: &Path) {
-        containment::set_verified(cgroup, false);
-        let owner = |name: &str| match *self.start_ends.get(name)? >= call.began {
-            true => Some(CgroupOwnerState::Starting),
-            false => Some(CgroupOwnerState::Running),
-        };
-        let outsiders = containment::is_populated(cgroup)
-            .then(|| self.processes.unaccounted_processes(call.began, owner))
-            .flatten();
+    fn forget_run(&mut self, rsc: &RscId) {
+        self.evidence.remove(rsc);
+        self.strays.remove(rsc);
+        self.reach.remove(rsc);
+        self.has_new_footprints |= self.is_whole.remove(rsc).is_some();
+    }
+
+    fn set_reach(&mut self, rsc: &RscId, footprint: Footprint, due: Mono) {
+        let old = self.reach.insert(rsc.clone(), (footprint.clone(), due));
+        self.has_new_footprints |= old.is_none_or(|it| it.0 != footprint);
+    }
+
+    fn set_whole(&mut self, rsc: &RscId, is_whole: bool) {
+        self.has_new_footprints |= self.is_whole.insert(rsc.clone(), is_whole) != Some(is_whole);
+    }
+
+    fn examine_start(&mut self, call: &CallObservation, site: &Site) {
+        site.set_verdict(false);
         self.evidence
             .insert(call.rsc.clone(), ContainmentEvidence::Escaped);
-        if let Some(outsiders) = outsiders {
-            let stray = StrayProcesses {
-                cgroup: cgroup.to_owned(),
-                outsiders,
-                until: Ticks::now().plus_seconds(STRAY_PROCESS_GRACE_S),
-            };
-            self.review_strays(call.rsc.clone(), stray, call.began);
+        let own = [
+            site.cgroups.clone(),
+            self.processes.survey(&site.cgroups).containers,
+        ]
+        .concat();
+        let is_starting = |name: &str| {
+            self.start_ends
+                .get(name)
+                .is_some_and(|end| *end >= call.began)
+                || !name.is_empty() && own.iter().any(|it| it.path().ends_with(name))
+        };
+        let newcomers = (site.has_service() || containment::has_sessions())
+            .then(|| self.processes.newcomers(call.began, is_starting))
+            .flatten();
+        if let Some(found) = &newcomers {
+            let sessions = String::from_iter(found.sessions.iter().map(|it| format!("{it}\n")));
+            site.cgroups[0].set_note(SESSIONS_NOTE, &sessions);
         }
+        let Some(newcomers) = newcomers.filter(|_| site.has_service()) else {
+            return self.set_whole(&call.rsc, false);
+        };
+        let stray = StrayProcesses {
+            site: site.clone(),
+            outsiders: newcomers.outsiders,
+            until: Ticks::now().plus_seconds(STRAY_PROCESS_GRACE_S),
+        };
+        self.review_strays(call.rsc.clone(), stray, call.began);
     }
 
     fn review_all_strays(&mut self, now: Ticks) {
@@ -277,32 +464,50 @@ impl State {
         {}
         match stray.outsiders.last() {
             None => {
-                containment::set_verified(&stray.cgroup, true);
+                stray.site.set_verdict(true);
                 self.evidence
                     .insert(rsc.clone(), ContainmentEvidence::Verified);
-                self.update_containment(&rsc, &stray.cgroup);
+                self.update_containment(&rsc, &stray.site);
             }
-            Some(outsider) if now >= stray.until => tracing::info!(
-                resource = %rsc,
-                pid = outsider.pid,
-                process = outsider.name,
-                "a process created during the start runs outside the resource's cgroup; \
-                 without fencing, failover waits for the stop timeout"
-            ),
+            Some(outsider) if now >= stray.until => {
+                self.set_whole(&rsc, false);
+                tracing::info!(
+                    resource = %rsc,
+                    pid = outsider.pid,
+                    process = outsider.name,
+                    "a process created during the start runs outside the resource's cgroup; \
+                     without fencing, failover waits for the stop timeout"
+                );
+            }
             Some(_) => drop(self.strays.insert(rsc, stray)),
         }
     }
 
-    fn update_containment(&mut self, rsc: &RscId, cgroup: &Path) {
-        let is_verified = match self.evidence.get(rsc) {
-            Some(evidence) => *evidence == ContainmentEvidence::Verified,
+    fn update_containment(&mut self, rsc: &RscId, site: &Site) {
+        if self.strays.contains_key(rsc) {
+            return;
+        }
+        let verdict = match self.evidence.get(rsc) {
+            Some(evidence) => Some(*evidence == ContainmentEvidence::Verified),
             // Started by an earlier daemon, or outside the cluster.
-            None => containment::is_verified(cgroup),
+            None => site.cgroups.iter().find_map(ControlGroup::verdict),
         };
-        let is_contained = is_verified
-            && containment::is_populated(cgroup)
-            && self.processes.delegating_client(cgroup).is_none();
+        let Survey {
+            has_client,
+            hides_service,
+            has_server,
+            ..
+        } = self.processes.survey(&site.cgroups);
+        let is_contained = verdict == Some(true)
+            && site.is_populated()
+            && !has_client
+            && site.sessions().is_empty();
         self.has_changed |= set_membership(&mut self.contained, rsc, is_contained);
+        // systemd keeps a unit's processes together, whoever has started it.
+        let is_unit_whole = || (site.unit.as_ref()).is_some_and(|it| has_server || it.is_on_demand);
+        let is_whole =
+            verdict.unwrap_or_else(is_unit_whole) && site.has_service() && !hides_service;
+        self.set_whole(rsc, is_whole);
     }
 }
 
@@ -311,6 +516,9 @@ pub(super) struct CallObservation {
     rsc: RscId,
     task: Verb,
     cgroup: Option<ServiceCgroup>,
+    /// Its unit, which an init script has too.
+    unit: Option<String>,
+    is_address: bool,
     began: Ticks,
 }
 

@@ -96,6 +96,8 @@ pub struct Machine {
     pub(super) is_isolated: bool,
     /// IP addresses behind a closed gate, and since when.
     suspended: BTreeMap<RscId, Mono>,
+    /// The resources whose queues wait for the stops of other ones.
+    awaited_stops: BTreeMap<RscId, Vec<RscId>>,
     /// Loaded and saved by the driver.
     pub(super) journal: OperationJournal,
     /// Set by the driver.
@@ -134,6 +136,7 @@ impl Machine {
             last_commit: Mono(0),
             is_isolated: false,
             suspended: BTreeMap::new(),
+            awaited_stops: BTreeMap::new(),
             journal: OperationJournal::default(),
             inherited: InheritedResources::default(),
             tolerated_failures: Vec::new(),
@@ -208,6 +211,7 @@ impl Machine {
                     self.stop_now(now, &rsc, effects);
                 }
             }
+            Event::StopInOrder(stops) => self.stop_in_order(now, stops, effects),
             Event::Suspend(addresses) => self.suspend(now, addresses),
             Event::Resume => self.resume(now),
             Event::StopSuspended => self.stop_suspended(now, effects),

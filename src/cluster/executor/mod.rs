@@ -18,6 +18,7 @@ mod journal;
 mod local;
 mod machine;
 mod output_store;
+mod reach;
 mod recurring;
 
 mod call_ids;
@@ -28,11 +29,13 @@ pub use systole_protocol::executor::{
     FAILURE_OUTPUT_QUERY, FailureOutput, RunOutput, agent, run_masked,
 };
 
+#[doc(hidden)]
+pub use local::Footprints;
 pub use machine::{Machine, Now};
 pub use output_store::AgentOutputStore;
 #[doc(hidden)]
 pub use recurring::TOLERATED_FAILURES_PARAMETER;
 pub use types::{
     Command, CommandRejection, DeviceTask, Digests, Effect, Event, Execution, Invocation, Metadata,
-    OperationCommand, Outcome, Parameter, PendingWriteMode, Report, RunId,
+    OperationCommand, OrderedStop, Outcome, Parameter, PendingWriteMode, Report, RunId,
 };

@@ -212,6 +212,16 @@ impl OperationCommand {
 /// Timeout of an operation that specifies none.
 const DEFAULT_TIMEOUT_MS: u64 = 20_000;
 
+/// The stop of a resource that the gate has cut off.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct OrderedStop {
+    pub(crate) rsc: RscId,
+    /// The resources whose stops it waits for, if they have begun.
+    pub(crate) after: Vec<RscId>,
+    pub(crate) commands: Vec<OperationCommand>,
+}
+
 /// An input to the executor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
@@ -242,6 +252,9 @@ pub enum Event {
     /// The short lease of these IP addresses has expired. Stop them without waiting for a
     /// coordinator's command, and report the results.
     StopNow(Vec<RscId>),
+    /// Queues these stops without a coordinator's command, and reports the results.
+    #[doc(hidden)]
+    StopInOrder(Vec<OrderedStop>),
     /// The gate has closed on these IP addresses. They stay configured, but all are stopped before
     /// one is probed or started: the coordinator has then given them up.
     #[doc(hidden)]

@@ -9,6 +9,7 @@
 //!
 //! A node without quorum uses a local CIB, the overlay, for both writes and change notifications.
 
+mod cut_off;
 mod departure;
 mod dispatch;
 mod fencing;
@@ -202,6 +203,10 @@ impl Machine {
             Event::FencingHistory(history) => self.on_fencing_history(&history),
             Event::PoweredOff(name) => self.on_powered_off(now, &name, effects),
             Event::LocalResources(local) => self.on_local_resources(local),
+            Event::LocalIsolation(isolation) => self.on_local_isolation(isolation),
+            // Without a lease, the stop plan runs anyway.
+            Event::CutOff(_) if self.uses_overlay => {}
+            Event::CutOff(resources) => self.stop_cut_off(&resources, effects),
             Event::TwoNodeRequest {
                 request,
                 overdue_ms,
@@ -432,6 +437,7 @@ impl Machine {
             effects.push(Effect::Executor(executor::Event::QuorumLost));
             self.interrupt_starts(now, effects);
         } else if !is_isolated && self.uses_overlay && !seeded(Bug::OverlayKept) {
+            self.stop_isolated_resources(effects);
             self.uses_overlay = false;
             self.index = now.index;
             self.cib = now.cib.clone();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::stop_rules::{KILL_RESERVE_MS, LocalResources, StopRules};
+use super::stop_rules::{KILL_RESERVE_MS, LocalIsolation, LocalResources, StopRules};
 use crate::cib::{Cib, Command};
 use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
 use crate::seeded::{Bug, seeded};
@@ -53,6 +53,14 @@ impl StopStep {
         self
     }
 
+    /// Returns the demotion and the stop that carry the step out, with their timeouts.
+    pub(super) fn operations(&self, id: &RscId) -> impl Iterator<Item = (OpKey, u64)> {
+        let demote = (self.demote_ms > 0).then_some((Verb::Demote, self.demote_ms));
+        let stop = (self.undertaking.on_loss == LeaseExpiryAction::Stop)
+            .then_some((Verb::Stop, self.stop_ms));
+        (demote.into_iter().chain(stop)).map(|(verb, ms)| (OpKey::new(id.clone(), verb, 0), ms))
+    }
+
     /// Returns the resources that must stop before this step. Indirect predecessors count, even if
     /// the chain of orderings passes through resources on other nodes.
     #[doc(hidden)]
@@ -77,6 +85,7 @@ pub type StopPlan = BTreeMap<RscId, StopStep>;
 pub(super) struct StopPlanner {
     pub(super) rules: Arc<StopRules>,
     pub(super) local: LocalResources,
+    pub(super) isolation: LocalIsolation,
     pub(super) plan: Arc<StopPlan>,
     /// Commitments that were proposed to Raft and may already be in the log, by resource.
     unconfirmed: BTreeMap<RscId, ExpiryCommitment>,
@@ -95,7 +104,7 @@ pub(super) struct StopPlanner {
 impl StopPlanner {
     /// Recomputes the plan; true if it changed.
     pub(super) fn recompute(&mut self, cib: &Cib, node_id: &str) -> bool {
-        let desired = self.rules.commitments(&self.local);
+        let desired = self.rules.commitments(&self.local, &self.isolation);
         let mut recorded: BTreeMap<RscId, ExpiryCommitment> = BTreeMap::new();
         let mut incoming = BTreeSet::new();
         for owner in ownership::owners_on(cib, node_id) {
@@ -161,7 +170,7 @@ impl StopPlanner {
         if self.is_writing {
             return Vec::new();
         }
-        let desired = self.rules.commitments(&self.local);
+        let desired = self.rules.commitments(&self.local, &self.isolation);
         let earlier = std::mem::take(&mut self.unconfirmed);
         let mut commands = Vec::new();
         for owner in ownership::owners_on(cib, node_id) {
@@ -248,12 +257,7 @@ impl StopPlanner {
                 continue;
             }
             self.enforced.insert(id.clone());
-            if step.demote_ms > 0 {
-                due.push((OpKey::new(id.clone(), Verb::Demote, 0), step.demote_ms));
-            }
-            if step.undertaking.on_loss == LeaseExpiryAction::Stop {
-                due.push((OpKey::new(id.clone(), Verb::Stop, 0), step.stop_ms));
-            }
+            due.extend(step.operations(id));
         }
         due
     }

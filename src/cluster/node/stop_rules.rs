@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use systole_host::vip::list;
 
 use crate::cib::{Cib, upgrade};
-use crate::coordinator::ownership::{Backstop, ExpiryCommitment, LeaseExpiryAction};
+use crate::coordinator::ownership::{
+    Backstop, ExpiryCommitment, Exposure, GATE_MARGIN_MS, Isolation, LeaseExpiryAction,
+};
 use crate::graph;
 use crate::policy::constraints::{self, Constraints, OrderEnd, OrderItem};
 use crate::policy::facts::{self, Facts, QuorumPolicy, Rsc};
@@ -18,6 +20,8 @@ pub use systole_protocol::node::NEVER_CONTAINED_AGENTS;
 /// The meta attribute that has a contained resource killed before its timeouts have passed. A
 /// resource is contained if killing its cgroup stops it.
 const STOP_GRACE_ATTRIBUTE: &str = "stop-grace";
+/// The meta attribute for storage that the executor cannot recognize as shared.
+const SHARED_STORAGE_ATTRIBUTE: &str = "shared-storage";
 /// The default grace of the bundled agents that run no service. A service has none by default,
 /// because it may be saving its data.
 const BUNDLED_AGENT_GRACE_MS: u64 = 2_000;
@@ -32,6 +36,9 @@ const LISTED_PER_REMOVAL: usize = 20;
 /// The resources that may be running on a node. The value says whether the resource is contained,
 /// meaning that its processes are in a cgroup that can be killed.
 pub type LocalResources = BTreeMap<RscId, bool>;
+
+/// What the gate can do for each of those resources by itself, whatever the others need.
+pub type LocalIsolation = BTreeMap<RscId, Isolation>;
 
 /// The inputs to a node's stop rules other than the configuration.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -95,6 +102,10 @@ pub(super) struct StopRule {
     awaits_device: bool,
     /// Whether it is state of the kernel or of another daemon, which no kill ends.
     is_unkillable: bool,
+    /// Whether recovery waits for its stop, so that the gate would shorten the wait.
+    gains_from_gate: bool,
+    /// Whether it has shared storage or is unkillable, or starts after something like that, such as a mount.
+    uses_storage: bool,
     /// Resources that must stop before this one.
     pub(super) after: BTreeSet<RscId>,
 }
@@ -138,8 +149,10 @@ impl StopRules {
         }
         add_orderings(&facts, &constraints, &mut rules);
         mark_independent_addresses(&facts, &constraints, &mut rules);
+        let order = sort_topologically(&mut rules);
+        mark_storage_users(&order, &mut rules);
         Self {
-            order: sort_topologically(&mut rules),
+            order,
             rules,
             protection,
             recheck_by: facts.recheck_by(),
@@ -166,6 +179,20 @@ impl StopRules {
         self.resources_where(|rule| rule.awaits_device)
     }
 
+    /// Whether the gate is to cut this resource off when the run lease ends.
+    #[doc(hidden)]
+    pub fn isolates(&self, resource: &RscId) -> bool {
+        self.rules
+            .get(resource.base())
+            .is_some_and(|it| it.is_isolable() && !it.uses_storage)
+    }
+
+    pub(super) fn is_address(&self, resource: &RscId) -> bool {
+        self.rules
+            .get(resource.base())
+            .is_some_and(StopRule::is_removed_quickly)
+    }
+
     fn resources_where(&self, matches: impl Fn(&StopRule) -> bool) -> BTreeSet<RscId> {
         let rules = self.rules.iter().filter(|(_, rule)| matches(rule));
         rules.map(|(id, _)| id.clone()).collect()
@@ -173,7 +200,11 @@ impl StopRules {
 
     /// Returns the commitment for each resource that may be running on the node. Stop budgets add
     /// up along ordering chains.
-    pub(crate) fn commitments(&self, local: &LocalResources) -> BTreeMap<RscId, ExpiryCommitment> {
+    pub(crate) fn commitments(
+        &self,
+        local: &LocalResources,
+        isolation: &LocalIsolation,
+    ) -> BTreeMap<RscId, ExpiryCommitment> {
         let mut contained: BTreeMap<&str, bool> = BTreeMap::new();
         for (id, is_contained) in local {
             *contained.entry(id.base()).or_insert(true) &= is_contained;
@@ -210,7 +241,44 @@ impl StopRules {
         {
             it.budget_ms = last_ms.unwrap_or_default();
         }
+        self.add_isolation(local, isolation, &mut commitments);
         commitments
+    }
+
+    /// A resource that is cut off still serves its own node, so its recovery also waits for the
+    /// resources that use it there.
+    fn add_isolation(
+        &self,
+        local: &LocalResources,
+        isolation: &LocalIsolation,
+        commitments: &mut BTreeMap<RscId, ExpiryCommitment>,
+    ) {
+        let mut weakest: BTreeMap<&str, Isolation> = BTreeMap::new();
+        for id in local.keys() {
+            let own = isolation.get(id).copied().unwrap_or_default();
+            let all = weakest.entry(id.base()).or_insert(own);
+            *all = if all.ms().is_some() { own } else { *all };
+        }
+        let mut silent_by: BTreeMap<&RscId, u64> = BTreeMap::new();
+        for id in &self.order {
+            let rule = &self.rules[id];
+            let users = rule.after.iter().filter_map(|other| silent_by.get(other));
+            let mut end = users.copied().fold(GATE_MARGIN_MS, u64::max);
+            if let Some(it) = commitments
+                .get_mut(id)
+                .filter(|it| it.on_loss == LeaseExpiryAction::Stop)
+            {
+                it.isolation = match weakest[id.as_str()] {
+                    _ if !rule.is_isolable() => Isolation::Unknown,
+                    _ if rule.uses_storage => Isolation::Exposed(Exposure::SharedStorage),
+                    Isolation::After(_) => Isolation::After(end),
+                    _ if seeded(Bug::IsolationAssumed) => Isolation::After(end),
+                    other => other,
+                };
+                end = it.wait_ms();
+            }
+            silent_by.insert(id, end);
+        }
     }
 
     fn commitment(
@@ -252,11 +320,16 @@ impl StopRules {
             backstop,
             short_lease_ms,
             is_gated,
+            isolation: Isolation::Unknown,
         }
     }
 }
 
 impl StopRule {
+    fn is_isolable(&self) -> bool {
+        self.gains_from_gate && !self.is_independent
+    }
+
     fn is_removed_quickly(&self) -> bool {
         self.is_independent || self.containment == Containment::Address
     }
@@ -391,6 +464,12 @@ fn build_rule(
         removals: 1 + listed.unwrap_or(0) / LISTED_PER_REMOVAL,
         awaits_device: protection.has_device && awaits_fencing && rsc.needs_fencing(),
         is_unkillable,
+        gains_from_gate: on_loss == LeaseExpiryAction::Stop
+            && !(awaits_fencing || protection.has_device || protection.is_quorum_ending),
+        // An invalid value must not shorten the wait.
+        uses_storage: is_unkillable
+            || (rsc.meta.get(SHARED_STORAGE_ATTRIBUTE))
+                .is_some_and(|it| crate::terms::text::boolean(it) != Some(false)),
         after: BTreeSet::new(),
     }
 }
@@ -443,6 +522,20 @@ fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<
             if let Some(rule) = rules.get_mut(id) {
                 rule.after.extend(first.iter().cloned());
             }
+        }
+    }
+}
+
+/// Sets `uses_storage` for the resources that stop before one that has it.
+fn mark_storage_users(order: &[RscId], rules: &mut BTreeMap<RscId, StopRule>) {
+    let mut users = BTreeSet::new();
+    for id in order.iter().rev() {
+        let Some(rule) = rules.get_mut(id) else {
+            continue;
+        };
+        rule.uses_storage |= users.contains(id);
+        if rule.uses_storage {
+            users.extend(rule.after.iter().cloned());
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::stop_plan::StopPlan;
-use super::stop_rules::{LocalResources, StopRules};
+use super::stop_rules::{LocalIsolation, LocalResources, StopRules};
 use crate::attributes;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
@@ -113,6 +113,10 @@ pub enum Event {
     PoweredOff(NodeName),
     /// The resources that may run on this node have changed.
     LocalResources(LocalResources),
+    /// What the gate can do for those resources has changed.
+    LocalIsolation(LocalIsolation),
+    /// The guard keeps these resources cut off until they have stopped.
+    CutOff(std::collections::BTreeSet<crate::terms::RscId>),
     /// Two-node mode: a request from Raft.
     TwoNodeRequest {
         /// The request.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt as _};
 use rustls::ServerConfig;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use systole_protocol::executor::agent::systemd::boot_gate::ExclusiveUnits;
+use systole_protocol::executor::agent::systemd::unit_gate::ExclusiveUnits;
 use systole_protocol::presence::DEFAULT_LOSS_TIMEOUT_MS;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use systole_host::control_socket;
 
+use super::isolation::{Coverage, IsolationReport};
 use super::{
     GuardHint, GuardMessage, GuardQuery, Lease, SettingsDigest, StopCall, WatchdogStatus,
     socket_path,
@@ -36,6 +37,7 @@ pub struct GuardClient {
     resources: BTreeMap<RscId, Option<StopCall>>,
     promoted: BTreeSet<RscId>,
     plan: Arc<StopPlan>,
+    coverage: Coverage,
     awaiting_device: BTreeSet<RscId>,
     /// Whether the daemon has signed off, so that a missing guard is no longer an error.
     signed_off: bool,
@@ -58,6 +60,7 @@ impl GuardClient {
             resources: BTreeMap::new(),
             promoted: BTreeSet::new(),
             plan: Arc::default(),
+            coverage: Coverage::new(),
             awaiting_device: BTreeSet::new(),
             signed_off: false,
         }
@@ -92,6 +95,29 @@ impl GuardClient {
             .collect();
         all.iter().all(|message| self.send_message(message).is_ok())
             && self.send_device_hints(&BTreeSet::new()).is_ok()
+            && self.send_footprints(&Coverage::new()).is_ok()
+    }
+
+    /// Sets what the gate of the run lease is to cover.
+    pub(crate) fn send_coverage(&mut self, coverage: Coverage) {
+        let before = std::mem::replace(&mut self.coverage, coverage);
+        let _ = self.send_footprints(&before);
+    }
+
+    fn send_footprints(&mut self, before: &Coverage) -> io::Result<()> {
+        let all = BTreeSet::from_iter(self.coverage.keys().chain(before.keys()));
+        let changed = all
+            .into_iter()
+            .filter(|it| self.coverage.get(*it) != before.get(*it));
+        let messages = Vec::from_iter(
+            changed.map(|it| GuardMessage::Footprint(it.clone(), self.coverage.get(it).cloned())),
+        );
+        messages.iter().try_for_each(|it| self.send_message(it))
+    }
+
+    /// Returns `None` if no guard responds in time.
+    pub(crate) fn isolation_report(&self) -> Option<IsolationReport> {
+        self.request("?", &GuardQuery::Isolation).ok()
     }
 
     /// Sets the resources whose recovery waits for a fence device.
@@ -144,6 +170,10 @@ impl GuardClient {
         let role =
             (is_promoted || was_promoted).then(|| GuardMessage::Promoted(rsc.clone(), is_promoted));
         let stop = stop.map(StopCall::from);
+        if stop.is_none() {
+            // The guard forgets its footprint too.
+            self.coverage.remove(rsc);
+        }
         let message = resource_message(rsc, &stop);
         self.resources.insert(rsc.clone(), stop);
         self.connect()

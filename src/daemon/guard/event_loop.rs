@@ -9,7 +9,7 @@ use std::path::Path;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::gate::{Gate, GateStatus};
+use super::gate::{Gate, GateStatus, Gates};
 use super::journal::Journal;
 use super::watch::{GuardDecision, GuardState, StopTask};
 use super::watchdog::{Watchdog, WatchdogSettings, WatchdogStatus};
@@ -40,7 +40,7 @@ pub fn run(
         socket,
         watchdog,
         None,
-        None,
+        Gates::default(),
         |job| {
             let calls: Vec<StopCall> = job.tasks.into_iter().map(|task| task.call).collect();
             stop(&calls)
@@ -57,13 +57,13 @@ pub(super) struct GuardJob {
 }
 
 /// Like [`run`], but `stop` receives the order and deadlines of the stop plan, and the guard's
-/// state is persisted in the directory `journal`. The kernel enforces the short lease through `gate`.
+/// state is persisted in the directory `journal`. The kernel enforces the leases through `gates`.
 pub(super) fn serve(
     lock: std::fs::File,
     socket: &Path,
     watchdog: Option<&WatchdogSettings>,
     journal: Option<&Path>,
-    mut gate: Option<Gate>,
+    mut gates: Gates,
     stop: impl Fn(GuardJob) -> bool,
 ) -> std::io::Result<()> {
     let (mut listener, restorer) = super::socket_keeper::KeptListener::bind(socket)?;
@@ -76,11 +76,9 @@ pub(super) fn serve(
     let mut watchdog = watchdog.map(|settings| Watchdog::arm(settings, Mono::now()));
     let mut daemons: Vec<DaemonConnection> = Vec::new();
     let stopped = loop {
-        if let Some(gate) = &mut gate {
-            gate.update(state.gate_target().as_ref());
-        }
+        gates.update(&state);
         let now = Mono::now();
-        let gate_status = gate.as_ref().map(Gate::status).unwrap_or_default();
+        let gate_status = gates.short.as_ref().map(Gate::status).unwrap_or_default();
         state.may_suspend = gate_status.is_intact && !daemons.is_empty();
         if let Some(watchdog) = &mut watchdog {
             watchdog.process_disk_polls(now);
@@ -88,11 +86,11 @@ pub(super) fn serve(
         let wakeup_fd = watchdog.as_ref().and_then(Watchdog::wakeup_fd);
         let mut receive = |daemons: &mut Vec<_>, state: &mut _, watchdog: Option<&mut _>| {
             let journal = journal.as_mut();
-            process_messages(daemons, state, watchdog, journal, gate_status, &settings)
+            process_messages(daemons, state, watchdog, journal, &gates, &settings)
         };
         match state.decide(now) {
             GuardDecision::Wait(until) => {
-                let until = next_wake(&state, watchdog.as_ref(), gate.as_ref(), now, until);
+                let until = next_wake(&state, watchdog.as_ref(), &gates, now, until);
                 wait_for_input(listener.get(), &daemons, wakeup_fd, until.since(now).max(1));
             }
             GuardDecision::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_nowayout) => {
@@ -120,10 +118,11 @@ pub(super) fn serve(
                 drop((listener, daemons));
                 state.has_successor = false;
                 kill_daemon(state.pid);
-                break stop(GuardJob {
+                let job = GuardJob {
                     tasks: state.tasks(Mono::now()),
                     replaces_daemon: true,
-                });
+                };
+                break gates.maintain_during(&state, || stop(job));
             }
         }
         let now = Mono::now();
@@ -148,9 +147,9 @@ pub(super) fn serve(
     drop(restorer);
     if state.has_successor {
         // Other nodes still rely on the gate. The next guard takes it over with the journal.
-        (journal, gate) = (None, None);
+        (journal, gates) = (None, Gates::default());
     }
-    exit(lock, socket, watchdog, journal, gate, stopped)
+    exit(lock, socket, watchdog, journal, gates, stopped)
 }
 
 pub(super) fn listen(socket: &Path) -> std::io::Result<UnixListener> {
@@ -190,13 +189,13 @@ fn accept_daemons(listener: &UnixListener, daemons: &mut Vec<DaemonConnection>) 
 fn next_wake(
     state: &GuardState,
     watchdog: Option<&Watchdog>,
-    gate: Option<&Gate>,
+    gates: &Gates,
     now: Mono,
     until: Mono,
 ) -> Mono {
     let keepalive_at = watchdog.and_then(Watchdog::next_keepalive_at);
     let keepalive_at = keepalive_at.filter(|_| may_feed(state, watchdog, now));
-    let gate_at = gate.and_then(|gate| gate.next_wake(now));
+    let gate_at = gates.next_wake(now);
     keepalive_at
         .into_iter()
         .chain(gate_at)
@@ -219,7 +218,7 @@ fn exit(
     socket: &Path,
     watchdog: Option<Watchdog>,
     mut journal: Option<Journal>,
-    gate: Option<Gate>,
+    gates: Gates,
     stopped: bool,
 ) -> std::io::Result<()> {
     journal.iter_mut().for_each(Journal::remove);
@@ -227,8 +226,10 @@ fn exit(
     let _ = std::fs::remove_file(socket);
     // The next guard must not wait for nftables. If it has taken over the tables, it restores them.
     drop(lock);
-    // The gate stays closed on an address that could not be removed.
-    gate.into_iter().filter(|_| stopped).for_each(Gate::remove);
+    // The gate stays closed on whatever could not be stopped.
+    if stopped {
+        gates.remove();
+    }
     Ok(())
 }
 
@@ -339,9 +340,10 @@ fn process_messages(
     state: &mut GuardState,
     mut watchdog: Option<&mut Watchdog>,
     mut journal: Option<&mut Journal>,
-    gate_status: GateStatus,
+    gates: &Gates,
     settings: &SettingsDigest,
 ) -> bool {
+    let gate_status = gates.short.as_ref().map(Gate::status).unwrap_or_default();
     let mut signed_off = false;
     for daemon in daemons.iter_mut() {
         daemon.read();
@@ -361,6 +363,12 @@ fn process_messages(
             if let Ok(query) = serde_json::from_slice(message) {
                 let response = match query {
                     GuardQuery::RemovedAddresses => serde_json::to_string(&state.removed_addresses),
+                    GuardQuery::Isolation => {
+                        let in_tables = gates.run.as_ref().and_then(Gate::endpoints);
+                        serde_json::to_string(
+                            &state.isolation_report(Mono::now(), in_tables.as_ref()),
+                        )
+                    }
                     GuardQuery::IdleSettings => {
                         let must_stay = |it: &Watchdog| it.is_nowayout() || it.is_self_fencing();
                         let may_exit = state.is_unused(Mono::now())

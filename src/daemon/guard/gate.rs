@@ -1,17 +1,18 @@
-//! Keeps the kernel's address gate in step with the guard's state.
+//! Keeps the kernel's gate in step with the guard's state.
 //!
 //! The guard's real-time thread only sends renewals. A transaction may block, so a worker thread runs it.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
 
-use super::watch::GateTarget;
+use super::watch::{GateTarget, GuardState};
 use crate::clock::Mono;
 use crate::runtime::stable_hash;
-use systole_host::net::gate::{GateControl, GateTables, GateTimer, MAX_OPEN_MS};
+use systole_host::net::gate::{
+    Endpoint, GateControl, GateLease, GateTables, GateTimer, MAX_OPEN_MS,
+};
 
 /// Interval between checks whether the worker has finished.
 const JOB_POLL_MS: u64 = 1;
@@ -20,6 +21,8 @@ const JOB_POLL_MS: u64 = 1;
 const VERIFY_INTERVAL_MS: u64 = 20;
 /// Interval between renewals and checks of a gate that covers no address.
 const EMPTY_GATE_INTERVAL_MS: u64 = 500;
+/// How far the timer of the run lease may lag behind that lease, and the least time that it then has left.
+const RUN_LEASE_LAG_MS: (u64, u64) = (250, 3_000);
 /// A renewal that took longer than this has set the timer too late.
 const MAX_RENEWAL_MS: u64 = 2;
 /// How long the kernel's timer may run after the end of a renewal.
@@ -47,11 +50,11 @@ enum JobResult {
 /// A task of the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Job {
-    Install(BTreeSet<IpAddr>),
-    Cover(BTreeSet<IpAddr>),
+    Install(BTreeSet<Endpoint>),
+    Cover(BTreeSet<Endpoint>),
     /// Fails if another program has changed the tables.
     Verify {
-        addresses: BTreeSet<IpAddr>,
+        addresses: BTreeSet<Endpoint>,
         is_closed: bool,
     },
     Remove,
@@ -62,7 +65,7 @@ enum Job {
 struct GateProgress {
     running: Option<Job>,
     /// The addresses that the tables cover, if known.
-    covered: Option<BTreeSet<IpAddr>>,
+    covered: Option<BTreeSet<Endpoint>>,
     /// Set after a failure: the tables may be damaged, and nothing is tried before this time.
     retry_at: Option<Mono>,
     is_ready: bool,
@@ -90,21 +93,29 @@ impl GateProgress {
         self.covered.as_ref().is_some_and(BTreeSet::is_empty)
     }
 
-    /// Whether the gate has nothing to enforce, and needs no renewal or check yet.
+    /// Whether the gate needs no renewal or check yet.
     fn may_skip_update(&self, now: Mono, target: Option<&GateTarget>) -> bool {
         let Some(target) = target else {
             return now < self.idle_until;
         };
         let is_settled = self.running.is_none() && self.is_intact() && target.is_complete;
         let is_fresh = self.renewed_until.since(now) > MAX_OPEN_MS - EMPTY_GATE_INTERVAL_MS;
-        is_settled && is_fresh && self.covers_nothing() && target.addresses.is_empty()
+        let (lag_ms, left_ms) = RUN_LEASE_LAG_MS;
+        let due_until = target.open_until.min(now.plus(MAX_OPEN_MS));
+        let may_lag = || {
+            self.renewed_until.since(now) > left_ms
+                && (self.renewed_until..self.renewed_until.plus(lag_ms)).contains(&due_until)
+                && self.covered == Some(target.endpoints().collect())
+        };
+        is_settled
+            && (is_fresh && self.covers_nothing() && target.resources.is_empty() || may_lag())
     }
 
     /// Returns the time to set on the kernel's timer, or `None` to leave it expired.
     fn next_renewal_ms(&mut self, now: Mono, target: Option<&GateTarget>) -> Option<u64> {
         // Addresses that no longer depend on the lease may stay in the tables for a moment.
-        let bound = target.filter(|it| !it.addresses.is_empty());
-        let open_ms = bound.map_or(MAX_OPEN_MS, |it| it.open_until.since(now));
+        let bound = target.filter(|it| !it.resources.is_empty());
+        let open_ms = bound.map_or(MAX_OPEN_MS, |it| it.open_until.since(now).min(MAX_OPEN_MS));
         self.closes_at = bound.map(|it| it.open_until);
         // An earlier renewal may outlast the lease, and is then cut short.
         let is_due = open_ms > 0 || self.renewed_until > now;
@@ -218,7 +229,7 @@ impl GateProgress {
             }
             Some(target) if !exists || self.is_damaged || self.retry_at.is_some() => {
                 // New tables are closed, so addresses that may answer are added after a renewal.
-                let silent = target.ips().filter(|_| target.open_until <= now);
+                let silent = target.endpoints().filter(|_| target.open_until <= now);
                 Some(Job::Install(silent.collect()))
             }
             // An address stays silent until the ownership record no longer relies on the gate.
@@ -228,7 +239,7 @@ impl GateProgress {
                     .then(|| Job::Cover(target.relied_on.clone()))
             }
             Some(target) => {
-                let addresses = || target.ips().collect();
+                let addresses = || target.endpoints().collect();
                 let is_current = self.covered.as_ref() == Some(&addresses());
                 self.is_ready = target.is_complete && (self.is_ready || is_current);
                 (!is_current).then(|| Job::Cover(addresses()))
@@ -256,28 +267,33 @@ pub(super) struct Gate {
     jobs: Sender<Job>,
     results: Receiver<JobResult>,
     progress: GateProgress,
+    lease: GateLease,
     /// Whether the last update had nothing to do.
     is_skipped: bool,
 }
 
 impl Gate {
     /// Starts the worker for the node with this data directory. Returns `None` without the
-    /// privileges to manage addresses. Call this before the thread gets its real-time priority.
-    pub(super) fn start(data: &Path) -> Option<Self> {
+    /// privileges to manage addresses.
+    fn start(data: &Path, lease: GateLease) -> Option<Self> {
         let data = data.canonicalize().ok()?;
-        let tables = GateTables::new(stable_hash(data.as_os_str().as_bytes().iter().copied()));
+        let tables = GateTables::new(
+            stable_hash(data.as_os_str().as_bytes().iter().copied()),
+            lease,
+        );
         let timer = GateTimer::open(tables).ok()?;
         let ((jobs, inbox), (outbox, results)) = (mpsc::channel(), mpsc::channel());
         let control = GateControl::open(tables).ok()?;
         let worker = std::thread::Builder::new().name("gate".into());
         worker
-            .spawn(move || run_jobs(control, &inbox, &outbox))
+            .spawn(move || run_jobs(control, lease, &inbox, &outbox))
             .ok()?;
         Some(Self {
             timer,
             jobs,
             results,
             progress: GateProgress::default(),
+            lease,
             is_skipped: false,
         })
     }
@@ -320,8 +336,8 @@ impl Gate {
         match (was_renewable, self.progress.is_renewable()) {
             (true, false) => tracing::warn!(
                 "the address gate is out of use, because its renewals do not arrive: run `ip link \
-                 set lo arp on`, and let the firewall pass ARP and UDP on lo; until then, only the \
-                 daemon or the guard can end an independent address"
+                 set lo arp on`, and let the firewall pass ARP and UDP on lo; until then, {}",
+                consequence(self.lease)
             ),
             (false, true) => tracing::info!("the address gate is in use again"),
             _ => {}
@@ -345,8 +361,30 @@ impl Gate {
     pub(super) fn next_wake(&self, now: Mono) -> Option<Mono> {
         match self.progress.running {
             Some(_) => Some(now.plus(JOB_POLL_MS)),
+            // A timeout is rounded down, and a lease may be longer than the longest one.
+            None if self.lease == GateLease::Run => {
+                let half_ms = self.progress.renewed_until.since(now) / 2;
+                (self.progress.closes_at).map(|_| now.plus(half_ms.max(VERIFY_INTERVAL_MS)))
+            }
             None => Some(self.progress.closes_at?.max(now.plus(VERIFY_INTERVAL_MS))),
         }
+    }
+
+    /// Returns what the kernel would cut off, or `None` if the gate does not work.
+    pub(super) fn endpoints(&self) -> Option<BTreeSet<Endpoint>> {
+        let progress = &self.progress;
+        let works = progress.retry_at.is_none()
+            && progress.is_renewable()
+            && progress.read_failures < MAX_READ_FAILURES;
+        let is_rebuilding =
+            progress.is_damaged || matches!(progress.running, Some(Job::Install(_)));
+        works.then(|| {
+            progress
+                .covered
+                .clone()
+                .filter(|_| !is_rebuilding)
+                .unwrap_or_default()
+        })
     }
 
     pub(super) fn status(&self) -> GateStatus {
@@ -367,7 +405,75 @@ impl Gate {
     }
 }
 
-fn run_jobs(mut control: GateControl, jobs: &Receiver<Job>, results: &Sender<JobResult>) {
+/// The tables of both leases.
+#[derive(Debug, Default)]
+pub(super) struct Gates {
+    pub(super) short: Option<Gate>,
+    pub(super) run: Option<Gate>,
+}
+
+impl Gates {
+    /// Call this before the thread gets its real-time priority.
+    pub(super) fn start(data: &Path) -> Self {
+        Self {
+            short: Gate::start(data, GateLease::Short),
+            run: Gate::start(data, GateLease::Run),
+        }
+    }
+
+    pub(super) fn update(&mut self, state: &GuardState) {
+        if let Some(gate) = &mut self.short {
+            gate.update(state.gate_target().as_ref());
+        }
+        if let Some(gate) = &mut self.run {
+            gate.update(state.isolation_target().as_ref());
+        }
+    }
+
+    pub(super) fn next_wake(&self, now: Mono) -> Option<Mono> {
+        let all = self.short.iter().chain(&self.run);
+        all.filter_map(|it| it.next_wake(now)).min()
+    }
+
+    /// Repairs the tables while `work` runs, because a stop may take an hour.
+    pub(super) fn maintain_during<T>(&mut self, state: &GuardState, work: impl FnOnce() -> T) -> T {
+        let (is_working, ended) = mpsc::channel::<()>();
+        std::thread::scope(|scope| {
+            let interval = std::time::Duration::from_millis(VERIFY_INTERVAL_MS);
+            // Without a thread, the gate stays as it is.
+            let _ = std::thread::Builder::new().spawn_scoped(scope, move || {
+                while ended.recv_timeout(interval) == Err(mpsc::RecvTimeoutError::Timeout) {
+                    self.update(state);
+                }
+            });
+            let result = work();
+            drop(is_working);
+            result
+        })
+    }
+
+    pub(super) fn remove(self) {
+        self.short
+            .into_iter()
+            .chain(self.run)
+            .for_each(Gate::remove);
+    }
+}
+
+/// Says what follows if the gate does not work.
+fn consequence(lease: GateLease) -> &'static str {
+    match lease {
+        GateLease::Short => "only the daemon or the guard can end an independent address",
+        GateLease::Run => "a failover waits for the stop timeouts of this node's services",
+    }
+}
+
+fn run_jobs(
+    mut control: GateControl,
+    lease: GateLease,
+    jobs: &Receiver<Job>,
+    results: &Sender<JobResult>,
+) {
     let mut last_error = None;
     for job in jobs {
         let succeeded = |()| JobResult::Succeeded;
@@ -400,8 +506,8 @@ fn run_jobs(mut control: GateControl, jobs: &Receiver<Job>, results: &Sender<Job
         if let Some(e) = error.as_ref().filter(|_| error != last_error) {
             tracing::warn!(
                 error = %e,
-                "failed to update or check the address gate: {e}; until that works, only the \
-                 daemon or the guard can end an independent address"
+                "failed to update or check the address gate: {e}; until that works, {}",
+                consequence(lease)
             );
         }
         last_error = error;
@@ -414,7 +520,7 @@ mod tests {
 
     fn target() -> GateTarget {
         GateTarget {
-            addresses: [("vip".into(), ["192.0.2.1".parse().unwrap()].into())].into(),
+            resources: [("vip".into(), [Endpoint::Port(80)].into())].into(),
             relied_on: BTreeSet::new(),
             is_complete: true,
             open_until: Mono(0),
@@ -434,13 +540,13 @@ mod tests {
 
     #[test]
     fn flushed_tables_are_restored_and_a_predecessors_are_kept() {
-        let cover = Job::Cover(target().ips().collect());
+        let cover = Job::Cover(target().endpoints().collect());
         let mut progress = GateProgress::default();
         let kept = converge(&mut progress, true, &target());
         assert_eq!(kept, std::slice::from_ref(&cover));
         assert!(progress.is_ready);
         let restored = converge(&mut progress, false, &target());
-        assert_eq!(restored, [Job::Install(target().ips().collect())]);
+        assert_eq!(restored, [Job::Install(target().endpoints().collect())]);
         let open = GateTarget {
             open_until: Mono(30_000),
             ..target()
@@ -470,7 +576,7 @@ mod tests {
     #[test]
     fn gate_without_renewals_releases_only_addresses_on_which_nobody_relies() {
         let relied_on = GateTarget {
-            relied_on: target().ips().collect(),
+            relied_on: target().endpoints().collect(),
             ..target()
         };
         let mut progress = GateProgress::default();
@@ -521,7 +627,7 @@ mod tests {
     #[test]
     fn only_an_empty_gate_skips_updates() {
         let empty = GateTarget {
-            addresses: Default::default(),
+            resources: Default::default(),
             ..target()
         };
         let mut progress = GateProgress::default();
@@ -569,7 +675,7 @@ mod tests {
             check(20_750, false),
             (vec![Job::Cover(BTreeSet::new())], false)
         );
-        let cover = Job::Cover(target().ips().collect());
+        let cover = Job::Cover(target().endpoints().collect());
         assert_eq!(check(21_000, true), (vec![cover], true));
     }
 }

@@ -36,6 +36,8 @@ pub(crate) struct Journal {
     lease: File,
     /// What `lease` holds. The daemon's main loop repeats most renewals.
     written_lease: Option<(u64, Lease)>,
+    /// How many resources `journal` names as cut off.
+    cut_off: usize,
     /// Number of appends until the next compaction.
     lines_left: usize,
 }
@@ -101,12 +103,19 @@ impl Journal {
 
     /// Records a run lease that a hung guard has missed, so that its successor does not take it
     /// for expired. The short lease stays as it is, because the gate may have closed. `keep` would
-    /// lift that gate, so only a running guard may turn it on.
+    /// lift that gate, so only a running guard may turn it on. What the end of the recorded lease has
+    /// cut off stays cut off.
     pub(super) fn extend_run_lease(dir: &Path, current: Lease) -> Option<()> {
         let path = Self::lease_file(dir);
         let text = fs::read_to_string(&path).ok()?;
         let (due, recorded) = text.split_once(' ')?;
         let recorded: Lease = serde_json::from_str(recorded).ok()?;
+        let state = Self::replay(dir).filter(|_| !recorded.keep && recorded.until <= Mono::now().0);
+        if let Some(state) = state {
+            let lapse = GuardMessage::CutOff(recorded.heard, state.relying_on_gate());
+            let journal = OpenOptions::new().append(true).open(dir.join("journal"));
+            journal.ok()?.write_all(&encode_line(&lapse)).ok()?;
+        }
         let lease = Lease {
             until: recorded.until.max(current.until),
             stop_by: recorded.stop_by.max(current.stop_by),
@@ -145,6 +154,7 @@ impl Journal {
             journal: None,
             lease: create(&Self::lease_file(dir))?,
             written_lease: None,
+            cut_off: 0,
             lines_left: 0,
         };
         journal.write_lease(state)?;
@@ -155,10 +165,16 @@ impl Journal {
     /// Records a message that `state` has just processed.
     pub(super) fn record(&mut self, message: &GuardMessage, state: &GuardState) {
         let written = match message {
+            // The next guard must not find a later lease without them.
+            _ if self.cut_off != state.cut_off_count() => {
+                (self.rewrite(state)).and_then(|()| self.write_lease(state))
+            }
             GuardMessage::Lease(_) | GuardMessage::Renewed(..) => self.write_lease(state),
             GuardMessage::MayRun(_)
             | GuardMessage::Gone(_)
             | GuardMessage::Promoted(..)
+            | GuardMessage::Footprint(..)
+            | GuardMessage::CutOff(..)
             | GuardMessage::Step(..) => self.append(message, state),
             GuardMessage::Hello(_)
             | GuardMessage::Unrefused(..)
@@ -207,6 +223,7 @@ impl Journal {
         file.write_all(&text)?;
         fs::rename(new, self.dir.join("journal"))?;
         self.journal = Some(file);
+        self.cut_off = state.cut_off_count();
         self.lines_left = messages.len() + REWRITE_SLACK_LINES;
         Ok(())
     }

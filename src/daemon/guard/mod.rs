@@ -4,7 +4,7 @@
 //! may be running, and how to stop them.
 //! Outputs: in the worst case, kills the daemon and its agents and stops all resources.
 //! Side effects: its socket, lock and marker files in the node directory; this node's processes;
-//! the nftables tables of its address gate;
+//! the nftables tables of its gate;
 //! its slots on shared disks; resetting or powering off the machine.
 //!
 //! The guard is a small, mostly idle process of its own. If the lease has expired and the daemon is
@@ -28,6 +28,7 @@
 mod client;
 mod event_loop;
 mod gate;
+mod isolation;
 mod journal;
 mod lock;
 mod probe;
@@ -41,9 +42,11 @@ mod watch;
 mod watchdog;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
+use systole_host::net::gate::Endpoint;
 
 use crate::executor::Invocation;
 use crate::node::stop_plan::StopStep;
@@ -54,6 +57,7 @@ pub use crate::node::Lease;
 pub use client::GuardClient;
 pub(super) use client::{GateBarrier, RenewalSender};
 pub use event_loop::run;
+pub(super) use isolation::{IsolationReport, wanted_coverage};
 pub(super) use journal::Journal;
 pub(super) use probe::GuardProbe;
 pub use sbd_poller::SbdSlots;
@@ -84,6 +88,10 @@ pub enum GuardMessage {
     Promoted(RscId, bool),
     /// Sets a resource's step in the stop plan; `None` removes it.
     Step(RscId, Option<StopStep>),
+    /// What the gate must cover to cut a resource off; `None` if that is no longer wanted.
+    Footprint(RscId, Option<Arc<[Endpoint]>>),
+    /// Only in the journal: the gate has closed on these resources after the renewal at this time.
+    CutOff(u64, Vec<RscId>),
     /// Requests the watchdog status. The response is one line: a [`WatchdogStatus`], or `null` if
     /// the node has no watchdog.
     Health,
@@ -126,6 +134,8 @@ pub(super) enum GuardHint {
 enum GuardQuery {
     /// Asks for the addresses that the guard has removed and the daemon has not reported as gone.
     RemovedAddresses,
+    /// Asks for an [`IsolationReport`].
+    Isolation,
     /// Asks for the guard's [`SettingsDigest`] if it could exit at once, and otherwise for `null`.
     IdleSettings,
 }

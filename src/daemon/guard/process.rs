@@ -9,7 +9,7 @@ use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
 use super::event_loop::{self, GuardJob};
-use super::gate::Gate;
+use super::gate::Gates;
 use super::stopping::{self, Progress};
 use super::{
     GuardClient, GuardProbe, SbdSlots, SettingsDigest, WatchdogSettings, is_alive, socket_path,
@@ -113,7 +113,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     let socket = socket_path(&paths.data);
     let (jobs, inbox) = mpsc::channel::<(GuardJob, mpsc::Sender<Progress>)>();
     let watcher_env = agent_env.clone();
-    let gate = Gate::start(&paths.data);
+    let gates = Gates::start(&paths.data);
     let sysrq = super::open_sysrq(&paths);
     let watcher = std::thread::spawn(move || {
         if let Err(e) = process::set_realtime_priority() {
@@ -131,7 +131,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
             &socket,
             watchdog.as_ref(),
             journal.as_deref(),
-            gate,
+            gates,
             |job| {
                 // The guard is in the daemon's cgroup, so it finds the resources' cgroups relative to
                 // its own.

@@ -1,9 +1,11 @@
 //! The guard's state machine, which decides when to intervene. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 
+use systole_host::net::gate::Endpoint;
+
+use super::isolation::{Coverage, IsolationReport, IsolationState, Reliance};
 use super::{GuardHint, GuardMessage, Lease, StopCall};
 use crate::clock::Mono;
 use crate::coordinator::ownership::{Backstop, ExpiryCommitment, LeaseExpiryAction};
@@ -65,6 +67,9 @@ pub(crate) struct GuardState {
     deferred_steps: BTreeMap<RscId, Option<StopStep>>,
     /// The resources whose recovery waits for a fence device, as reported by a connected daemon.
     awaiting_device: BTreeSet<RscId>,
+    isolation: IsolationState,
+    /// When a new lease last followed an expired one.
+    lease_resumed_at: Mono,
     /// Whether a new guard takes over when the daemon signs off.
     pub(super) has_successor: bool,
 }
@@ -75,7 +80,7 @@ struct ShortLeased {
     lease_ms: u64,
     commitment: ExpiryCommitment,
     /// `None` if the gate cannot cover them.
-    ips: Option<Arc<[IpAddr]>>,
+    ips: Option<Arc<[Endpoint]>>,
 }
 
 /// Whether these are routes that share the short lease of their addresses. No other node relies on their removal.
@@ -97,10 +102,10 @@ struct GateLapse {
 /// What the kernel's gate must enforce.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GateTarget {
-    /// The independent addresses that may be running.
-    pub(crate) addresses: BTreeMap<RscId, Arc<[IpAddr]>>,
-    /// Those of them that other nodes take over without waiting for their removal.
-    pub(crate) relied_on: BTreeSet<IpAddr>,
+    /// The resources under the gate's lease that may be running.
+    pub(crate) resources: Coverage,
+    /// The endpoints of those that other nodes take over without waiting for their stop.
+    pub(crate) relied_on: BTreeSet<Endpoint>,
     /// False if there are others that the gate cannot cover.
     pub(crate) is_complete: bool,
     /// When they must stop answering.
@@ -108,9 +113,9 @@ pub(crate) struct GateTarget {
 }
 
 impl GateTarget {
-    /// Returns the addresses of all resources.
-    pub(crate) fn ips(&self) -> impl Iterator<Item = IpAddr> {
-        self.addresses.values().flat_map(|it| it.iter().copied())
+    /// Returns the endpoints of all resources.
+    pub(crate) fn endpoints(&self) -> impl Iterator<Item = Endpoint> {
+        self.resources.values().flat_map(|it| it.iter().copied())
     }
 }
 
@@ -171,6 +176,7 @@ impl GuardState {
                 self.pid = Some(pid);
                 self.has_successor = false;
                 self.forget_hints();
+                self.isolation.withdraw_all();
                 if seeded(Bug::GuardForgets) {
                     self.may_run.clear();
                     self.short_leased.clear();
@@ -185,12 +191,14 @@ impl GuardState {
                 self.may_run.remove(&rsc);
                 self.removed_addresses.remove(&rsc);
                 self.promoted.remove(&rsc);
+                self.isolation.remove(&rsc);
                 self.lapse.take_if(|lapse| {
                     lapse.addresses.remove(&rsc);
                     lapse.addresses.is_empty()
                 });
             }
             GuardMessage::Renewed(until, heard) => {
+                self.note_lapse(now, Mono(until));
                 let allowance = self.stop_by.since(self.lease_until);
                 self.lease_until = self.lease_until.max(Mono(until));
                 self.stop_by = self.lease_until.plus(allowance);
@@ -199,6 +207,13 @@ impl GuardState {
             GuardMessage::Unrefused(from, to) => {
                 self.lapse
                     .take_if(|lapse| from <= lapse.heard.0 && self.heard.0 <= to);
+                if self.heard.0 <= to {
+                    self.isolation.on_unrefused_since(Mono(from));
+                }
+            }
+            GuardMessage::Footprint(rsc, endpoints) => self.isolation.set_footprint(rsc, endpoints),
+            GuardMessage::CutOff(heard, resources) => {
+                self.isolation.cut_off(Mono(heard), resources)
             }
             GuardMessage::Promoted(rsc, true) => drop(self.promoted.insert(rsc)),
             GuardMessage::Promoted(rsc, false) => drop(self.promoted.remove(&rsc)),
@@ -212,7 +227,63 @@ impl GuardState {
         }
         changed.iter().for_each(|rsc| self.update_short_leased(rsc));
         self.apply_deferred_steps(now);
+        if self.cut_off_count() > 0 {
+            // A record that was being written when the lease ended may still come to rely on the gate.
+            self.isolation.cut_off(self.heard, self.relying_on_gate());
+        }
         false
+    }
+
+    /// Call this before the lease is extended to `until`.
+    fn note_lapse(&mut self, now: Mono, until: Mono) {
+        if self.lease_until != Mono(0) && self.lease_until <= now && self.lease_until < until {
+            self.lease_resumed_at = now;
+            self.isolation.cut_off(self.heard, self.relying_on_gate());
+        }
+    }
+
+    fn reliance(&self, rsc: &RscId) -> Option<Reliance> {
+        let commitment = self.stop_step(rsc)?.undertaking;
+        let must_stop = commitment.on_loss == LeaseExpiryAction::Stop && !self.keep;
+        (must_stop && self.may_run.contains_key(rsc)).then(|| match commitment.isolation.ms() {
+            Some(_) => Reliance::OnGate,
+            None => Reliance::OnStop,
+        })
+    }
+
+    /// Returns the resources that other nodes take over as soon as the run lease has ended.
+    pub(crate) fn relying_on_gate(&self) -> Vec<RscId> {
+        self.isolation.relied_on(|it| self.reliance(it))
+    }
+
+    pub(super) fn cut_off_count(&self) -> usize {
+        self.isolation.cut_off_resources().map_or(0, BTreeSet::len)
+    }
+
+    /// Returns what the gate of the run lease must enforce, or `None` if it is not needed.
+    pub(crate) fn isolation_target(&self) -> Option<GateTarget> {
+        self.isolation
+            .target(self.lease_until, |it| self.reliance(it))
+    }
+
+    /// `in_tables` is what the kernel covers, or `None` if the gate does not work.
+    pub(crate) fn isolation_report(
+        &self,
+        now: Mono,
+        in_tables: Option<&BTreeSet<Endpoint>>,
+    ) -> IsolationReport {
+        // The proof that opens the gate again may follow the renewal.
+        let is_final = now >= self.lease_resumed_at.plus(SUSPENSION_MARGIN_MS);
+        let cut_off = self.isolation.cut_off_resources().filter(|_| is_final);
+        let mut covered = in_tables
+            .map(|it| self.isolation.covered(it))
+            .unwrap_or_default();
+        covered.retain(|it| self.reliance(it).is_some());
+        IsolationReport {
+            has_failed: in_tables.is_none(),
+            covered,
+            cut_off: cut_off.cloned().unwrap_or_default(),
+        }
     }
 
     pub(crate) fn handle_hint(&mut self, hint: GuardHint) {
@@ -290,7 +361,7 @@ impl GuardState {
                 Some(ShortLeased {
                     lease_ms: step.undertaking.short_lease_ms?,
                     commitment: step.undertaking,
-                    ips: gateable_addresses(call),
+                    ips: systole_host::vip::list::endpoints_of(&call.agent, &call.params),
                 })
             });
             self.short_leased.remove(id);
@@ -329,12 +400,12 @@ impl GuardState {
         self.short_leased.iter().take_while(move |_| applies)
     }
 
-    /// Returns what the gate must enforce, or `None` if no resource has a short lease.
+    /// Returns what the gate of the short lease must enforce, or `None` if no resource has a short lease.
     pub(crate) fn gate_target(&self) -> Option<GateTarget> {
         let all = || self.short_lease_resources();
         let lease_ms = all().map(|(_, it)| it.lease_ms).min();
         (!self.planned_short_leases.is_empty()).then(|| GateTarget {
-            addresses: all()
+            resources: all()
                 .filter_map(|(id, it)| Some((id.clone(), it.ips.clone()?)))
                 .collect(),
             relied_on: (all().filter(|(_, it)| it.commitment.is_gated))
@@ -355,6 +426,7 @@ impl GuardState {
     }
 
     fn update_lease(&mut self, now: Mono, lease: Lease) {
+        self.note_lapse(now, Mono(lease.until));
         // `keep` lifts the gate too. The daemon repeats it on every tick.
         self.keep = lease.keep
             && !self
@@ -569,23 +641,17 @@ impl GuardState {
             .iter()
             .map(|rsc| GuardMessage::Promoted(rsc.clone(), true));
         let running = self.stop_calls().into_iter().map(GuardMessage::MayRun);
-        steps.chain(promoted).chain(running).collect()
+        (steps
+            .chain(promoted)
+            .chain(running)
+            .chain(self.isolation.to_messages()))
+        .collect()
     }
 
     /// Returns the stop calls of all resources that may be running.
     pub(crate) fn stop_calls(&self) -> Vec<StopCall> {
         self.may_run.values().cloned().collect()
     }
-}
-
-/// Returns the IP addresses of a resource, unless it is in another network namespace.
-fn gateable_addresses(call: &StopCall) -> Option<Arc<[IpAddr]>> {
-    let is_local = call
-        .params
-        .iter()
-        .all(|(name, value)| name != "network_namespace" || value.trim().is_empty());
-    let ips = systole_host::vip::list::ips_of(&call.agent, &call.params);
-    (is_local && !ips.is_empty()).then(|| ips.into())
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::path::Path;
 use systole_admin::analysis::readiness::Candidate;
 use systole_cluster::readiness::{Fault, FaultKind};
 
-use crate::executor::agent::systemd::{self, boot_gate::SYSTEM_UNITS};
+use crate::executor::agent::systemd::{self, unit_gate::SYSTEM_UNITS};
 use crate::raft::Member;
 
 /// Returns a fault for each resource that has the address or the unit of another one.

@@ -296,6 +296,7 @@ async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<
         faults.extend(obstacle.map(|cause| Fault::new(FaultKind::Prerequisite, &it.id, &cause)));
         if matches!(&report.needs.programs[..], [only] if only.ends_with("bin/true"))
             && has_template(name)
+            && !report.groups_daemons
         {
             let cause = format!(
                 "unit {name} has no process to monitor: manage an instance of {}",
@@ -312,7 +313,7 @@ async fn check_units(agent_env: &AgentEnvironment, units: &[&Candidate]) -> Vec<
         }
         if report.is_enabled
             && !it.is_clone
-            && !crate::executor::agent::systemd::boot_gate::is_gated(name)
+            && !crate::executor::agent::systemd::unit_gate::is_gated(name)
         {
             let cause = format!("unit {name} is enabled (`systemctl disable {name}`)");
             faults.push(Fault::new(FaultKind::EnabledUnit, &it.id, &cause));

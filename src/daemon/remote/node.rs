@@ -22,7 +22,7 @@ use super::pid1;
 use super::session::{ConnectionId, Effect, Event, RemoteSession};
 use crate::cib::Cib;
 use crate::executor;
-use crate::executor::agent::systemd::boot_gate::ExclusiveUnits;
+use crate::executor::agent::systemd::unit_gate::ExclusiveUnits;
 use crate::outcome::{rpc_failure, run_and_report};
 use crate::policy::AUTHKEY;
 use crate::rpc::{

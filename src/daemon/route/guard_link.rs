@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::Router;
 use super::guard_upgrade::GuardUpgrade;
+use super::isolation::IsolationLink;
 use crate::cib::Cib;
 use crate::cib::config::options;
 use crate::clock::Mono;
@@ -40,6 +41,7 @@ pub(crate) struct GuardLink {
     watchdog: CachedWatchdogStatus,
     /// When to ask next whether the address gate works; `None` if no resource has a short lease.
     gate_check_at: Option<Mono>,
+    pub(super) isolation: IsolationLink,
 }
 
 impl GuardLink {
@@ -65,6 +67,7 @@ impl GuardLink {
                 .map(Journal::lease_file),
             watchdog: CachedWatchdogStatus::new(config.watchdog.is_some()),
             gate_check_at: None,
+            isolation: IsolationLink::default(),
         }
     }
 
@@ -124,6 +127,7 @@ impl Router {
                 .local_resources()
                 .set_short_leases(addresses.clone(), file);
         }
+        self.guard.isolation.set_rules(&rules);
         let mut guard = self.guard.client();
         guard.set_awaiting_device(rules.resources_awaiting_device());
         guard.send_stop_plan(plan);

@@ -22,8 +22,8 @@ pub struct SimArgs {
     /// Scenario: generated (the seed selects nodes, fencing and configuration), or a fixed one:
     /// three, three-fencing, three-stateful, three-freeze, five, five-fencing, two-witness,
     /// two-witness-fencing, two-node, takeover, takeover-fencing, takeover-five, takeover-witness,
-    /// takeover-mixed, interruptions, interruptions-fencing, automatic, automatic-fencing or
-    /// hundred. By default each seed picks one (except the last three)
+    /// takeover-mixed, interruptions, interruptions-fencing, isolation, automatic, automatic-fencing or
+    /// hundred. By default each seed picks one (except the last four)
     #[arg(long)]
     scenario: Option<String>,
     /// Inject bursts of faults for this many simulated minutes, at least one burst [default: 30;
@@ -152,6 +152,7 @@ fn all_bugs() -> impl Iterator<Item = Bug> {
         &Bug::ALL[..],
         &Bug::TWO_NODE,
         &Bug::TAKEOVER,
+        &Bug::ISOLATION,
         &Bug::MEMBERSHIP,
     ];
     groups.concat().into_iter()

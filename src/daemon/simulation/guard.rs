@@ -1,6 +1,7 @@
 //! The simulated guard process: the production state machine, with the effects of its stop plan,
 //! the watchdog and the SBD slot.
 
+mod cut_off;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,7 @@ impl World {
         let (guard, fencing) = (&mut self.nodes[n].guard, self.workload.fencing);
         let was_running = guard.state.is_some();
         guard.reported = None;
+        guard.verdicts.clear();
         if !was_running {
             guard.state = Some(GuardState::new(mono));
             guard.fed_at =
@@ -71,22 +73,24 @@ impl World {
 
     /// Passes the guard's state to the kernel's gate, which may let addresses answer again.
     fn update_gate(&mut self, n: usize) {
+        self.update_run_gate(n);
         if self.workload.address_lease_ms.is_none() {
             return;
         }
         let guard = &mut self.nodes[n].guard;
         let target = guard.state.as_ref().and_then(GuardState::gate_target);
         let before = std::mem::replace(&mut guard.gate, target);
-        for rsc in before.iter().flat_map(|it| it.addresses.keys()) {
+        for rsc in before.iter().flat_map(|it| it.resources.keys()) {
             self.check_active(rsc.as_str());
         }
     }
 
-    /// Whether the gate keeps an address from answering on this node.
+    /// Whether the gate keeps a resource from answering on this node.
     pub(super) fn is_gate_closed(&self, n: usize, rsc: &str) -> bool {
-        self.nodes[n].guard.gate.as_ref().is_some_and(|gate| {
+        let guard = &self.nodes[n].guard;
+        guard.gate.iter().chain(&guard.run_gate).any(|gate| {
             gate.open_until <= self.nodes[n].local_time(self.now)
-                && gate.addresses.contains_key(&RscId::from(rsc))
+                && gate.resources.contains_key(&RscId::from(rsc))
         })
     }
 

@@ -40,7 +40,7 @@ mod world;
 mod writes;
 
 pub use command::{SimArgs, lab};
-pub use scenario::{GENERATED, Profile, SCENARIOS, Scenario};
+pub use scenario::{GENERATED, ISOLATION, Profile, SCENARIOS, Scenario};
 pub use world::{Counters, LeaderCpuTime};
 
 use crate::seeded::{self, Bug};

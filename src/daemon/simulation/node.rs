@@ -471,6 +471,7 @@ impl World {
         self.poll_raft(n);
         self.select_voters(n);
         self.send_local_resources(n);
+        self.update_isolation(n);
         let daemon = &mut self.nodes[n].daemon;
         if std::mem::take(&mut daemon.is_fencing_history_changed) {
             let history = daemon.fencer.history().into();

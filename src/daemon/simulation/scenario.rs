@@ -24,6 +24,8 @@ pub struct Scenario {
     pub stateful: bool,
     /// Whether an isolated node keeps its resources running (`no-quorum-policy=freeze`).
     pub freeze: bool,
+    /// Whether the gate cuts services off when the run lease ends.
+    pub isolates: bool,
     /// Number of additional primitives, for scale tests. If there are any, the only fault is the
     /// loss of one node.
     pub more: u32,
@@ -71,6 +73,7 @@ const THREE_VOTERS: Scenario = Scenario {
     fencing: false,
     stateful: false,
     freeze: false,
+    isolates: false,
     more: 0,
     profile: Profile::QuickStops,
 };
@@ -183,6 +186,22 @@ pub const GENERATED: Scenario = Scenario {
     ..THREE_VOTERS
 };
 
+/// Clusters whose gate cuts services off: a fixed one, and one that the seed selects.
+pub const ISOLATION: [Scenario; 2] = [
+    Scenario {
+        name: "isolation",
+        profile: Profile::Mixed,
+        stateful: true,
+        isolates: true,
+        ..THREE_VOTERS
+    },
+    Scenario {
+        name: "generated-isolation",
+        isolates: true,
+        ..GENERATED
+    },
+];
+
 /// The longest time that a service takes to stop: three times the workload's `stop-grace`.
 const SLOWEST_STOP_MS: u64 = 6_000;
 
@@ -237,6 +256,7 @@ impl Scenario {
         let mut all = SCENARIOS
             .into_iter()
             .chain([GENERATED, LARGE_CLUSTER, NEIGHBOURS, REMOVAL])
+            .chain(ISOLATION)
             .chain(AUTOMATIC);
         all.find(|s| s.name == name)
     }
@@ -251,7 +271,8 @@ impl Scenario {
     pub(super) fn for_seed(seed: u64) -> Self {
         match seed % 3 {
             0 => SCENARIOS[(seed / 3 % SCENARIOS.len() as u64) as usize],
-            _ => GENERATED,
+            1 => GENERATED,
+            _ => ISOLATION[1],
         }
     }
 
@@ -265,6 +286,7 @@ impl Scenario {
             | Bug::UnmanagedStopped
             | Bug::AttributesDropped
             | Bug::PlanWeakened => "takeover-mixed",
+            _ if Bug::ISOLATION.contains(&bug) => "isolation",
             _ if Bug::TAKEOVER.contains(&bug) => "takeover",
             _ => return None,
         })

@@ -140,6 +140,14 @@ impl RunningNode {
         );
         if node.role().runs_resources() {
             let agent_env = executor.agent_environment().clone();
+            let (states, name) = (raft.watch(), config.name.clone());
+            executor.set_owner_lookup(move |rsc| {
+                crate::managed_units::is_owned_elsewhere(
+                    &states.borrow().cib,
+                    rsc.as_str(),
+                    name.as_str(),
+                )
+            });
             tokio::spawn(crate::managed_units::run_loop(
                 raft.clone(),
                 config.node,

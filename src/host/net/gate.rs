@@ -1,5 +1,5 @@
-//! The address gate: nftables rules under which virtual addresses answer only while a timer in the
-//! kernel runs. When it expires, IP, ARP and neighbour discovery stop without help from any process.
+//! The gate: nftables rules under which addresses and services reach the network only while a timer
+//! in the kernel runs. When it expires, their traffic stops without help from any process.
 //!
 //! The timer is a set element with a timeout. A marked packet on `lo` restarts it, because an
 //! nftables transaction for each renewal would keep interrupting other programs' rule set dumps.
@@ -11,11 +11,14 @@ use std::os::fd::AsRawFd as _;
 
 use netlink_packet_netfilter::NetfilterProtoFamily as Family;
 use nix::sys::socket::{LinkAddr, MsgFlags, sendto};
+use serde::{Deserialize, Serialize};
 use socket2::{Domain, SockRef, Socket, Type};
 
 use self::contents::Contents;
-use super::nf_tables::NfTables;
+use super::nf_tables::{Change, NfTables};
+use crate::process::ControlGroup;
 
+mod cgroup_match;
 mod contents;
 mod rules;
 
@@ -25,6 +28,8 @@ pub const MAX_OPEN_MS: u64 = 10_000;
 const MIN_OPEN_MS: u64 = 10;
 /// The low byte of a renewal's mark selects its timeout. This value selects none.
 const PROBE_STEP: u32 = 0xff;
+/// This value tests whether the rules recognize the sender's cgroup.
+const CGROUP_TEST_STEP: u32 = 0xfe;
 /// An Ethernet frame for `lo` with an ARP packet whose operation is invalid.
 const ARP_FRAME: [u8; 42] = {
     let mut frame = [0; 42];
@@ -46,19 +51,75 @@ fn step_for(ms: u64) -> u32 {
     fitting.last().map_or(0, |(step, _)| step)
 }
 
-/// Identifies the tables of one node's gate.
+/// Something that a closed gate cuts off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Endpoint {
+    /// A local address, for this host's own programs too.
+    Address(IpAddr),
+    /// The sockets that were created in the cgroup with this ID, or below it.
+    Cgroup(u64),
+    /// A local TCP and UDP port.
+    Port(u16),
+}
+
+/// Why the gate cannot make up for the stop of a resource.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Exposure {
+    /// It can write to storage that another node can write too.
+    SharedStorage,
+    /// Part of it may run outside the cgroups that are known to be its own.
+    OutsideCgroup,
+    /// It reaches the network without passing this host's IP stack.
+    OwnNetwork,
+    /// The node's gate does not work.
+    NoGate,
+}
+
+impl Exposure {
+    /// All variants.
+    pub const ALL: [Self; 4] = [
+        Self::SharedStorage,
+        Self::OutsideCgroup,
+        Self::OwnNetwork,
+        Self::NoGate,
+    ];
+
+    /// Returns its name in the ownership record.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::SharedStorage => "shared-storage",
+            Self::OutsideCgroup => "outside-cgroup",
+            Self::OwnNetwork => "own-network",
+            Self::NoGate => "no-gate",
+        }
+    }
+}
+
+/// The lease whose end closes a pair of tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GateLease {
+    /// That of independent addresses. Its tables cover only addresses, which any nftables can do.
+    Short,
+    /// That of all other resources.
+    Run,
+}
+
+/// Identifies the tables of one node and lease.
 #[derive(Debug, Clone, Copy)]
 pub struct GateTables {
     /// The upper three bytes of a renewal's mark. They also distinguish the tables of nodes that
     /// share a network namespace.
     mark: u32,
+    lease: GateLease,
 }
 
 impl GateTables {
     /// Returns the tables of the node with this identifier.
-    pub fn new(id: u64) -> Self {
+    pub fn new(id: u64, lease: GateLease) -> Self {
+        let mark = (id >> 32) as u32 & 0xffff_ff00 | 1 << 31;
         Self {
-            mark: (id >> 32) as u32 & 0xffff_ff00 | 1 << 31,
+            mark: mark ^ u32::from(lease == GateLease::Run) << 30,
+            lease,
         }
     }
 
@@ -92,42 +153,62 @@ impl GateControl {
         self.netlink.commit(rules::remove(&self.tables.name()))
     }
 
-    /// Replaces the tables with a closed gate that covers these addresses.
-    pub fn install(&mut self, addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
-        let name = self.tables.name();
-        let mut changes = rules::install(&name, self.tables.mark, timeouts_ms());
-        changes.extend(rules::cover(&name, addresses));
+    /// Replaces the tables with a closed gate that covers these endpoints.
+    pub fn install(&mut self, endpoints: &BTreeSet<Endpoint>) -> io::Result<()> {
         self.digest = None;
-        self.netlink.commit(changes)
+        self.commit_with(rules::install(self.tables, timeouts_ms()), endpoints)
     }
 
-    /// Makes the gate cover exactly these addresses. The timer keeps running.
-    pub fn cover(&mut self, addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
-        self.netlink
-            .commit(rules::cover(&self.tables.name(), addresses))
+    /// Makes the gate cover exactly these endpoints. The timer keeps running.
+    pub fn cover(&mut self, endpoints: &BTreeSet<Endpoint>) -> io::Result<()> {
+        self.commit_with(Vec::new(), endpoints)
     }
 
-    /// Whether another program has changed the tables, which should cover `addresses`. With
+    fn commit_with(
+        &mut self,
+        mut changes: Vec<Change>,
+        endpoints: &BTreeSet<Endpoint>,
+    ) -> io::Result<()> {
+        changes.extend(rules::cover(self.tables, endpoints));
+        if self.tables.lease == GateLease::Short {
+            return self.netlink.commit(changes);
+        }
+        let own = ControlGroup::own().and_then(|it| it.id());
+        let own = own.ok_or_else(|| io::Error::other("this host has no cgroup v2"))?;
+        changes.extend(rules::set_test_cgroup(self.tables, own));
+        self.netlink.commit(changes)?;
+        // Some kernels accept the rules, and match no socket.
+        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+        SockRef::from(&socket).set_mark(self.tables.mark | CGROUP_TEST_STEP)?;
+        match is_dropped(&socket.send_to(&[], socket.local_addr()?)) {
+            true => Ok(()),
+            false => Err(io::Error::other(
+                "the kernel does not match sockets by their cgroup",
+            )),
+        }
+    }
+
+    /// Whether another program has changed the tables, which should cover `endpoints`. With
     /// `is_closed`, no timer should run. A concurrent transaction makes the result `false`.
     pub fn is_damaged(
         &mut self,
-        addresses: &BTreeSet<IpAddr>,
+        endpoints: &BTreeSet<Endpoint>,
         is_closed: bool,
     ) -> io::Result<bool> {
-        let (generation, name) = (self.netlink.generation()?, self.tables.name());
-        let found = match Contents::read(&mut self.netlink, &name) {
+        let generation = self.netlink.generation()?;
+        let found = match Contents::read(&mut self.netlink, self.tables) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(true),
             found => found?,
         };
         if self.netlink.generation()? != generation {
             return Ok(false);
         }
-        let installed = || rules::install(&name, self.tables.mark, timeouts_ms());
+        let installed = || rules::install(self.tables, timeouts_ms());
         if self.digest.is_none() && found.results_from(&installed()) {
             self.digest = Some(found.digest);
         }
         Ok(self.digest != Some(found.digest)
-            || !found.covers(addresses)
+            || !found.covers(endpoints)
             || found.timers.iter().any(|expires| is_closed || !expires))
     }
 }
@@ -224,7 +305,7 @@ mod tests {
     #[test]
     fn renewal_never_opens_the_gate_for_longer_than_requested() {
         let timeouts: Vec<u64> = timeouts_ms().collect();
-        assert!(timeouts.len() < PROBE_STEP as usize);
+        assert!(timeouts.len() < CGROUP_TEST_STEP as usize);
         for ms in MIN_OPEN_MS..=MAX_OPEN_MS {
             let chosen = timeouts[step_for(ms) as usize];
             assert!(chosen <= ms && ms - chosen <= (ms / 16).max(MIN_OPEN_MS));

@@ -2,10 +2,31 @@
 //! cgroup.
 
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use rustix::fs::XattrFlags;
 use rustix::process::{Pid, Signal};
+
+/// Programs that stay in the foreground while the actual service runs in another cgroup.
+const DELEGATING_CLIENTS: [&str; 14] = [
+    "conmon",
+    "crun",
+    "ctr",
+    "docker",
+    "docker-compose",
+    "lxc-start",
+    "machinectl",
+    "nerdctl",
+    "podman",
+    "podman-compose",
+    "runc",
+    "systemd-nspawn",
+    "systemd-run",
+    "virsh",
+];
+const VERDICT_NOTE: &str = "user.systole.contained";
 
 /// The cgroup (v2) of one resource. It contains every process that the resource's agents start, so
 /// all of these processes can be killed at a deadline, even if no agent can stop them.
@@ -18,10 +39,59 @@ impl ControlGroup {
     /// Returns this node's base cgroup, which is a child of the current process's cgroup. Returns
     /// `None` if it cannot be created.
     pub fn base(name: &str) -> Option<Self> {
+        Self::own()?.child(name)
+    }
+
+    /// Returns the current process's cgroup.
+    pub(crate) fn own() -> Option<Self> {
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").ok()?;
         let own = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-        let base = base_path(&mounts, &own)?.join(file_name(name));
-        make_dir(&base)
+        base_path(&mounts, &own).map(Self::at)
+    }
+
+    /// Whether a program of this name is only a client of a service, as `docker run` is.
+    #[doc(hidden)]
+    pub fn is_delegating_client(name: &str) -> bool {
+        DELEGATING_CLIENTS.contains(&name)
+    }
+
+    /// Returns the number by which the kernel knows the cgroup, if it exists.
+    #[doc(hidden)]
+    pub fn id(&self) -> Option<u64> {
+        self.path.metadata().ok().map(|it| it.ino())
+    }
+
+    /// Whether the cgroup or any of its descendants contains a process.
+    #[doc(hidden)]
+    pub fn is_populated(&self) -> bool {
+        let events = std::fs::read_to_string(self.path.join("cgroup.events"));
+        events.is_ok_and(|text| text.lines().any(|line| line == "populated 1"))
+    }
+
+    /// Reads an extended attribute. Such notes outlast a daemon, and end with the cgroup.
+    #[doc(hidden)]
+    pub fn note(&self, name: &str) -> Option<String> {
+        let mut text = [0; 4096];
+        let length = rustix::fs::getxattr(&self.path, name, &mut text[..]).ok()?;
+        String::from_utf8(text[..length].into()).ok()
+    }
+
+    /// Writes an extended attribute, if the kernel supports that.
+    #[doc(hidden)]
+    pub fn set_note(&self, name: &str, text: &str) {
+        let _ = rustix::fs::setxattr(&self.path, name, text.as_bytes(), XattrFlags::empty());
+    }
+
+    /// Whether the last start has left its service here. `None` if nobody has watched that start.
+    #[doc(hidden)]
+    pub fn verdict(&self) -> Option<bool> {
+        self.note(VERDICT_NOTE).map(|it| it == "1")
+    }
+
+    /// Sets [`Self::verdict`].
+    #[doc(hidden)]
+    pub fn set_verdict(&self, holds_service: bool) {
+        self.set_note(VERDICT_NOTE, if holds_service { "1" } else { "0" });
     }
 
     /// Returns the existing cgroup with this path relative to the root of the hierarchy.
@@ -72,7 +142,8 @@ impl ControlGroup {
     }
 
     /// Returns the PIDs in the cgroup and its descendants.
-    fn all_pids(&self) -> Vec<i32> {
+    #[doc(hidden)]
+    pub fn all_pids(&self) -> Vec<i32> {
         let entries = std::fs::read_dir(&self.path)
             .into_iter()
             .flatten()

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use super::metadata::AGENT_METADATA;
 use super::param::{self, VipParams};
+use crate::net::gate::Endpoint;
 use crate::ocf::{Env, OcfError, OcfMetadata, Parameter, parameter};
 use crate::terms::AgentName;
 
@@ -60,6 +62,15 @@ pub fn ips_of(agent: &AgentName, params: &[(String, String)]) -> Vec<IpAddr> {
         true => ips(param(PARAMETER)).collect(),
         false => Vec::from_iter(param("ip").parse()),
     }
+}
+
+/// Returns what a gate must cover to silence an address resource, unless it is in another network namespace.
+#[doc(hidden)]
+pub fn endpoints_of(agent: &AgentName, params: &[(String, String)]) -> Option<Arc<[Endpoint]>> {
+    let is_local =
+        (params.iter()).all(|(name, value)| name != "network_namespace" || value.trim().is_empty());
+    let ips = ips_of(agent, params);
+    (is_local && !ips.is_empty()).then(|| ips.into_iter().map(Endpoint::Address).collect())
 }
 
 /// Returns a list with the entries of `old`, and the addresses that only `new` has.

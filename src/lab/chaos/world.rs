@@ -224,8 +224,9 @@ impl World {
                 self.device != Device::None,
                 self.no_quorum_policy
             ),
-            // Stickiness outweighs all preferences, so a host's return moves nothing.
-            "rsc_defaults resource-stickiness=1000 failure-timeout=10s".to_owned(),
+            // Stickiness outweighs all preferences, so a host's return moves nothing. All services write one ledger.
+            "rsc_defaults resource-stickiness=1000 failure-timeout=10s shared-storage=true"
+                .to_owned(),
         ];
         if self.loss_timeout_ms != DEFAULT_LOSS_TIMEOUT_MS {
             lines[0] += &format!(" node-loss-timeout={}ms", self.loss_timeout_ms);

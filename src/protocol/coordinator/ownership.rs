@@ -13,13 +13,15 @@
 //! stopped. Unlike the operation history, the record survives cleanups, restarts and client writes.
 
 use serde::{Deserialize, Serialize};
+pub use systole_host::net::gate::Exposure;
 
 use crate::cib::{Cib, Command, Op, Target};
 use crate::seeded::{Bug, seeded};
 use crate::xml::{Element, xpath::literal};
 
-/// The margin for clock drift and the kernel's timer resolution at the end of a gated address.
-pub(crate) const GATE_MARGIN_MS: u64 = 20;
+/// The margin for clock drift and the kernel's timer resolution when the gate closes.
+#[doc(hidden)]
+pub const GATE_MARGIN_MS: u64 = 20;
 
 /// What a node does with a resource when its lease expires, ordered from strictest to weakest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -73,6 +75,36 @@ impl Backstop {
     }
 }
 
+/// Whether the kernel cuts a resource off the network when the run lease ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Isolation {
+    /// That is not known yet, or makes no difference.
+    #[default]
+    Unknown,
+    /// It does not.
+    Exposed(Exposure),
+    /// It does. This many milliseconds later, the resources that use this one are cut off or stopped too.
+    After(u64),
+}
+
+impl Isolation {
+    /// Returns the wait of [`Self::After`].
+    pub fn ms(self) -> Option<u64> {
+        match self {
+            Self::After(ms) => Some(ms),
+            Self::Unknown | Self::Exposed(_) => None,
+        }
+    }
+
+    /// Returns the cause of [`Self::Exposed`].
+    pub fn exposure(self) -> Option<Exposure> {
+        match self {
+            Self::Exposed(it) => Some(it),
+            Self::Unknown | Self::After(_) => None,
+        }
+    }
+}
+
 /// What a node has committed to do with one resource when its lease expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpiryCommitment {
@@ -92,6 +124,9 @@ pub struct ExpiryCommitment {
     /// What happens at the end of the stop budget if the stop has not succeeded.
     #[serde(default)]
     pub backstop: Backstop,
+    /// Whether recovery may begin while the resource is still stopping.
+    #[serde(default)]
+    pub isolation: Isolation,
 }
 
 impl ExpiryCommitment {
@@ -104,7 +139,15 @@ impl ExpiryCommitment {
             short_lease_ms: short.into_iter().flatten().min(),
             is_gated: self.is_gated || other.is_gated,
             backstop: self.backstop.min(other.backstop),
+            isolation: std::cmp::min_by_key(self.isolation, other.isolation, |it| {
+                it.ms().unwrap_or(u64::MAX)
+            }),
         }
+    }
+
+    /// Returns how long after the end of the run lease the resource has certainly ceased to serve.
+    pub fn wait_ms(self) -> u64 {
+        self.budget_ms.min(self.isolation.ms().unwrap_or(u64::MAX))
     }
 
     /// Returns how long after the last renewal an address under the short lease has certainly
@@ -119,12 +162,18 @@ impl ExpiryCommitment {
     /// Adds the commitment to an `<owner>` element.
     pub fn write_to(self, owner: Element) -> Element {
         let short = self.short_lease_ms.map(|ms| ms.to_string());
+        let isolated = self.isolation.ms().map(|ms| ms.to_string());
         owner
             .with("on-loss", self.on_loss.as_str())
             .with("budget-ms", self.budget_ms.to_string())
             .with("short-lease-ms", short.unwrap_or_default())
             .with("gated", if self.is_gated { "true" } else { "" })
             .with("backstop", self.backstop.as_str())
+            .with("isolated-ms", isolated.unwrap_or_default())
+            .with(
+                "exposure",
+                self.isolation.exposure().map_or("", Exposure::as_str),
+            )
     }
 }
 
@@ -187,6 +236,13 @@ impl<'a> OwnershipEntry<'a> {
     /// target of a migration that is still in progress.
     pub fn commitment(self) -> Option<ExpiryCommitment> {
         let on_loss = self.0.get("on-loss")?;
+        let exposure =
+            (Exposure::ALL.into_iter()).find(|it| it.as_str() == self.attribute("exposure"));
+        let isolated = self
+            .attribute("isolated-ms")
+            .parse()
+            .ok()
+            .map(Isolation::After);
         Some(ExpiryCommitment {
             on_loss: LeaseExpiryAction::ALL
                 .into_iter()
@@ -197,6 +253,9 @@ impl<'a> OwnershipEntry<'a> {
             backstop: (Backstop::ALL.into_iter())
                 .find(|it| it.as_str() == self.attribute("backstop"))
                 .unwrap_or(Backstop::Nothing),
+            isolation: isolated
+                .or(exposure.map(Isolation::Exposed))
+                .unwrap_or_default(),
         })
     }
 
@@ -239,6 +298,7 @@ impl<'a> OwnershipEntry<'a> {
             on_loss: LeaseExpiryAction::Keep,
             short_lease_ms: None,
             is_gated: false,
+            isolation: Isolation::Unknown,
             ..it
         })?;
         Some(update(

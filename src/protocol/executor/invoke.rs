@@ -55,7 +55,7 @@ pub async fn run_masked(
 ) -> (Outcome, RunOutput) {
     let without_output = |outcome| (outcome, RunOutput::default());
     if systemd::is_unit(&call.agent) {
-        return without_output(systemd::run(agent_env, &call, stop).await);
+        return without_output(Box::pin(systemd::run(agent_env, &call, stop)).await);
     }
     if call.agent.is_connection() {
         return without_output(connection_outcome(&call.task));
@@ -95,6 +95,10 @@ pub async fn run_masked(
     };
     spec.group = group;
     spec.register = registry_dir;
+    let unit = systemd::unit_of(agent_env, &call.agent);
+    if let Some(unit) = &unit {
+        Box::pin(systemd::script::begin(agent_env, unit, &call)).await;
+    }
     let output = dispatch::run(attributes, spec, stop).await;
     let secrets = agent_output::secret_values(masker, &configured, &call.params);
     log_output(&call, &output, &secrets);
@@ -108,6 +112,9 @@ pub async fn run_masked(
             call.task == Verb::Monitor,
         )
     };
+    if let Some(unit) = &unit {
+        Box::pin(systemd::script::end(agent_env, unit, &call, &outcome)).await;
+    }
     outcome.reason = outcome.reason.map(|text| mask_values(&text, &secrets));
     if matches!(outcome.rc, OcfExit::OK | OcfExit::PROMOTED) {
         for line in agent_output::log_lines(&output, &secrets, call.task == Verb::Monitor) {

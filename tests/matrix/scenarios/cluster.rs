@@ -236,7 +236,8 @@ impl Cluster {
             Device::Watchdog => "property stonith-watchdog-timeout=10s\n".to_owned(),
             _ => switch("power", ""),
         };
-        text += "rsc_defaults resource-stickiness=1000\n";
+        // All writers append to one ledger.
+        text += "rsc_defaults resource-stickiness=1000 shared-storage=true\n";
         if let Some(remote) = nodes.remote() {
             let address = self.hosts.lab.ip(remote);
             text += &format!(

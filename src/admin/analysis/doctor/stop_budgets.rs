@@ -17,11 +17,20 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let delays = takeover::takeover_delays(input.cib, input.facts, input.cluster, &nodes);
+    let cause = |resource: &str| {
+        let mut owners = ownership::owners(input.cib).filter(|it| it.base_resource() == resource);
+        let exposure = owners.find_map(|it| it.commitment()?.isolation.exposure())?;
+        Some(format!(": {}", takeover::describe_exposure(exposure)))
+    };
     let slow = |(resource, delay): (String, TakeoverDelay)| match delay {
         TakeoverDelay::Budget(ms) if ms > WATCHDOG_FAILOVER_MS => Some(Finding {
             severity: Severity::Note,
             kind: "slow-failover",
-            what: format!("failover of {resource} is delayed by {}", readable(ms)),
+            what: format!(
+                "failover of {resource} is delayed by {}{}",
+                readable(ms),
+                cause(&resource).unwrap_or_default()
+            ),
             object: resource,
             why: "Recovery waits for the stop timeouts of the resource and its dependents. A \
              watchdog or a fence device would shorten the wait. So would the meta attribute \

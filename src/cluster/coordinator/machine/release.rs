@@ -1,6 +1,6 @@
 //! Recovery without a fence device. A node's ownership of a resource expires in two steps. First
 //! the node's run lease expires. Then the resource's stop budget (the time allowed for stopping it)
-//! elapses.
+//! elapses, or the gate cuts the resource off.
 //!
 //! Independent addresses (IP addresses that are tied to no other kind of resource) have a shorter
 //! lease and are released while their node is only suspected. The policy engine still sees the node
@@ -23,9 +23,9 @@ use crate::terms::{NodeId, NodeName};
 use crate::xml::Element;
 
 impl TimeWithoutLease {
-    /// Whether an ownership entry's stop budget has passed since the end of the run lease.
+    /// Whether an ownership entry's resource has been cut off or stopped since the end of the run lease.
     pub(crate) fn exceeds_stop_budget(&self, owner: OwnershipEntry<'_>) -> bool {
-        let budget = owner.pending_commitment().map(|it| it.budget_ms);
+        let budget = owner.pending_commitment().map(|it| it.wait_ms());
         budget
             .zip(self.expired_ms)
             .is_some_and(|(budget, expired)| expired >= budget)
@@ -88,7 +88,7 @@ impl CoordinatorMachine {
         }
         let resources: Vec<&str> = due.iter().map(|owner| owner.resource()).collect();
         effects.push(Effect::Log(format!(
-            "the {lease} of {name} has expired and the node has had time to stop its \
+            "the {lease} of {name} has expired and the node has stopped or cut off its \
              resources: {} may be recovered",
             resources.join(", ")
         )));

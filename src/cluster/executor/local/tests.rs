@@ -1,6 +1,7 @@
 //! Containment tests, with a temporary directory in place of `/proc` and the cgroup tree.
 
 use std::fs;
+use std::path::Path;
 
 use super::*;
 
@@ -75,8 +76,12 @@ impl Host {
             .local
             .begin_observation_in(&rsc.into(), &task, Some(cgroup), START);
         agent();
+        let site = Site {
+            cgroups: Vec::from_iter(path.map(|it| ControlGroup::at(it.into()))),
+            unit: None,
+        };
         self.local
-            .observe_at(&call, path, &Outcome::done(0), Ticks(1_010));
+            .observe_at(&call, &site, &Outcome::done(0), Ticks(1_010));
     }
 
     fn is_contained(&self, rsc: &str) -> bool {
@@ -159,7 +164,7 @@ fn restarted_daemon_trusts_only_a_recorded_verdict() {
         host.spawn(20, "postgres", 1_001, "db")
     });
     // The result can be recorded only if the temporary directory supports extended attributes.
-    let is_recorded = containment::is_verified(&host.cgroup("db"));
+    let is_recorded = ControlGroup::at(host.cgroup("db")).verdict().is_some();
     host.spawn(21, "nginx", 500, "adopted");
     host.restart_daemon();
     host.run("db", Verb::Monitor, || {});
@@ -169,16 +174,43 @@ fn restarted_daemon_trusts_only_a_recorded_verdict() {
 }
 
 #[test]
-fn real_process_table_lists_this_process() {
-    let mut table = ProcessTable::default();
-    let me = |all: Vec<Process>| all.into_iter().find(|it| it.pid == std::process::id());
-    let found = me(table.unaccounted_processes(Ticks(0), |_| None).unwrap()).unwrap();
-    assert!(table.is_alive(&found));
-    let later = Ticks::now().plus_seconds(1);
+fn real_process_table_lists_a_new_child() {
+    let (mut table, began) = (ProcessTable::default(), Ticks::now());
+    #[expect(clippy::disallowed_methods, reason = "it needs no supervision")]
+    let mut child = std::process::Command::new("sleep")
+        .arg("60")
+        .spawn()
+        .unwrap();
+    let mut is_listed = |since| {
+        let seen = std::cell::Cell::new(false);
+        table.newcomers(since, |_| seen.replace(true));
+        seen.get()
+    };
+    let found = [began, began.plus_seconds(600)].map(&mut is_listed);
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert_eq!(found, [true, false]);
+}
+
+#[test]
+fn gate_covers_a_service_only_if_all_of_it_is_in_its_cgroup() {
+    let host = Host::new();
+    host.run("db", Verb::Start, || {
+        host.spawn(20, "postgres", 1_001, "db")
+    });
+    host.run("state", Verb::Start, || {});
+    host.run("app", Verb::Start, || {
+        host.spawn(21, "tail", 1_001, "app");
+        host.spawn(22, "java", 1_002, "supervisor.service");
+    });
+    let is_whole = |rsc: &str| host.local.state().is_whole.get(rsc).copied();
     assert_eq!(
-        me(table.unaccounted_processes(later, |_| None).unwrap()),
-        None
+        ["db", "state", "app"].map(is_whole),
+        [Some(true), Some(false), None]
     );
+    let later = Ticks::now().plus_seconds(STRAY_PROCESS_GRACE_S);
+    host.local.state().review_all_strays(later);
+    assert_eq!(is_whole("app"), Some(false));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! policy engine of the isolated node decides.
 
 use super::*;
+use crate::executor::types::OrderedStop;
 use crate::terms::NodeName;
 
 impl OperationCommand {
@@ -43,6 +44,31 @@ pub(super) fn own_key(action: i64) -> TransitionKey {
 }
 
 impl Machine {
+    pub(super) fn stop_in_order(
+        &mut self,
+        now: Now,
+        stops: Vec<OrderedStop>,
+        effects: &mut Vec<Effect>,
+    ) {
+        for stop in stops {
+            self.awaited_stops.insert(stop.rsc, stop.after);
+            for command in stop.commands {
+                self.tear_down(now, command, effects);
+            }
+        }
+    }
+
+    /// Releases the queues whose predecessors have stopped, or have failed to.
+    pub(super) fn review_awaited_stops(&mut self) {
+        let is_stopping = |id: &RscId| {
+            self.resources.get(id).is_some_and(|rsc| {
+                let mut ops = rsc.running.iter().map(|it| &it.op).chain(&rsc.queue);
+                ops.any(|it| it.command.op.task == Verb::Stop)
+            })
+        };
+        (self.awaited_stops).retain(|_, before| before.iter().any(is_stopping));
+    }
+
     /// Handles a request from [`OperationCommand::teardown`]. A failed stop is not repeated.
     pub(super) fn tear_down(
         &mut self,

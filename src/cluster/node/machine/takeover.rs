@@ -14,7 +14,9 @@ use crate::clock::Mono;
 use crate::coordinator::{self, CommandAuthority, WriteId, ownership};
 use crate::lifecycle::{Record, restart};
 use crate::node::stop_plan::StopPlanner;
-use crate::node::stop_rules::{HostReset, LocalResources, NodeProtection, StopRules};
+use crate::node::stop_rules::{
+    HostReset, LocalIsolation, LocalResources, NodeProtection, StopRules,
+};
 use crate::node::{claims, convert};
 use crate::presence::{self, PeerState, ShortLease, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
@@ -43,6 +45,7 @@ pub(super) struct TakeoverState {
     pub(super) planner: StopPlanner,
     /// The resources that may run here. The planner gets them with its next evaluation.
     pub(super) local: LocalResources,
+    isolation: LocalIsolation,
     /// The node's protection and its transient `maintenance` attribute. The current stop rules were
     /// computed from these two values and the configuration.
     rules_inputs: Option<(NodeProtection, Option<String>, Vec<String>)>,
@@ -205,13 +208,24 @@ impl Machine {
         self.on_ownership_changed();
     }
 
+    pub(super) fn on_local_isolation(&mut self, isolation: LocalIsolation) {
+        self.takeover.isolation = isolation;
+        self.on_ownership_changed();
+    }
+
     /// Recomputes the stop plan and updates the ownership record. The guard process must receive
     /// the plan before the record is updated, because other nodes rely on the record as soon as it
     /// is written.
     fn update_stop_plan(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        let TakeoverState { planner, local, .. } = &mut self.takeover;
+        let TakeoverState {
+            planner,
+            local,
+            isolation,
+            ..
+        } = &mut self.takeover;
         let id = self.settings.me.to_string();
         planner.local.clone_from(local);
+        planner.isolation.clone_from(isolation);
         planner.recompute(&self.cib, &id);
         effects.push(Effect::StopPlan(
             Arc::clone(&planner.plan),

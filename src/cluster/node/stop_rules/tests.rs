@@ -60,7 +60,7 @@ fn commitment_of(rules: &StopRules, local: &[(&str, bool)], id: &str) -> ExpiryC
     let local = local
         .iter()
         .map(|(id, contained)| (RscId::from(*id), *contained));
-    rules.commitments(&local.collect())[&RscId::from(id)]
+    rules.commitments(&local.collect(), &LocalIsolation::new())[&RscId::from(id)]
 }
 
 #[test]
@@ -271,4 +271,47 @@ fn service_outside_its_cgroup_is_ended_by_a_reset_where_possible() {
     assert_eq!(backstop(HostReset::Sysrq, false), Backstop::Reset);
     assert_eq!(backstop(HostReset::Sysrq, true), Backstop::Kill);
     assert_eq!(backstop(HostReset::Impossible, false), Backstop::Kill);
+}
+
+#[test]
+fn gate_shortens_the_wait_unless_storage_or_a_user_is_exposed() {
+    let group = |id: &str, members: [(&str, &str); 2]| {
+        let members = members
+            .map(|(id, agent)| primitive(id, agent, &[]))
+            .concat();
+        format!(r#"<group id="{id}">{members}</group>"#)
+    };
+    let resources = group("plain", [("ip", "systole:IPaddr2"), ("web", "lab:A")])
+        + &group(
+            "stored",
+            [("fs", "heartbeat:Filesystem"), ("files", "lab:A")],
+        )
+        + &group("used", [("db", "lab:A"), ("container", "lab:A")]);
+    let all = ["ip", "web", "fs", "files", "db", "container"];
+    let local = LocalResources::from(all.map(|it| (it.into(), true)));
+    let mut isolation = LocalIsolation::from(all.map(|it| (it.into(), Isolation::After(0))));
+    let outside = Isolation::Exposed(Exposure::OutsideCgroup);
+    isolation.insert("container".into(), outside);
+    let verdicts = |options, protection| {
+        let commitments =
+            rules(options, &resources, "", protection).commitments(&local, &isolation);
+        all.map(|it| commitments[it].isolation)
+    };
+    let (short, stored) = (
+        Isolation::After(GATE_MARGIN_MS),
+        Isolation::Exposed(Exposure::SharedStorage),
+    );
+    let after_its_user = Isolation::After(30_000 + KILL_RESERVE_MS);
+    let unfenced = [("stonith-enabled", "false")];
+    assert_eq!(
+        verdicts(&unfenced[..], UNFENCED),
+        [short, short, stored, stored, after_its_user, outside]
+    );
+    let maintenance = [unfenced[0], ("maintenance-mode", "true")];
+    let with_device = NodeProtection {
+        has_device: true,
+        ..UNFENCED
+    };
+    assert_eq!(verdicts(&maintenance, UNFENCED), [Isolation::Unknown; 6]);
+    assert_eq!(verdicts(&[], with_device), [Isolation::Unknown; 6]);
 }

@@ -142,6 +142,7 @@ fn step(
             short_lease_ms,
             is_gated: short_lease_ms == Some(250),
             backstop: crate::coordinator::ownership::Backstop::Kill,
+            isolation: crate::coordinator::ownership::Isolation::Unknown,
         },
         after: Vec::new(),
         demote_ms: 20_000,
@@ -272,7 +273,7 @@ fn configuration_change_lifts_the_gate_only_after_the_suspension() {
         if change == keep() {
             state.handle_message(Mono(3_100), keep());
         }
-        assert!(state.gate_target().is_none_or(|it| it.addresses.is_empty()));
+        assert!(state.gate_target().is_none_or(|it| it.resources.is_empty()));
     }
 }
 
@@ -313,7 +314,7 @@ fn gate_does_not_cover_an_address_that_keeps_running_without_a_lease() {
         may_run("vip"),
         may_run("unmanaged"),
     ]);
-    let covered = |state: &GuardState| state.gate_target().expect("a gate").addresses.len();
+    let covered = |state: &GuardState| state.gate_target().expect("a gate").resources.len();
     assert_eq!(covered(&state), 1);
     let keep = Lease {
         keep: true,
@@ -389,7 +390,7 @@ fn gate_follows_a_changed_step_of_a_running_address() {
     let short = |rsc| step(rsc, LeaseExpiryAction::Stop, 350, Some(250));
     let mut state = state_after([may_run("vip"), may_run("vip2"), short("vip"), short("vip2")]);
     let covered =
-        |state: &GuardState| Vec::from_iter(state.gate_target().unwrap().addresses.into_keys());
+        |state: &GuardState| Vec::from_iter(state.gate_target().unwrap().resources.into_keys());
     assert_eq!(covered(&state), ["vip", "vip2"].map(RscId::from));
     state.handle_message(Mono(1_000), step("vip", LeaseExpiryAction::Keep, 0, None));
     assert_eq!(covered(&state), [RscId::from("vip2")]);
@@ -423,4 +424,59 @@ fn stalled_daemon_keeps_its_operations_if_recovery_waits_for_a_device() {
     state.handle_message(Mono(6_500), GuardMessage::Gone("web".into()));
     state.forget_hints();
     assert_eq!(state.decide(Mono(9_000)), GuardDecision::Act);
+}
+
+/// Returns a guard whose lease ends at 6 s, and on whose gate the cluster relies for `a`.
+fn isolating_state() -> GuardState {
+    let mut isolated = step("a", LeaseExpiryAction::Stop, 90_000, None);
+    if let GuardMessage::Step(_, Some(it)) = &mut isolated {
+        it.undertaking.isolation = crate::coordinator::ownership::Isolation::After(20);
+    }
+    let footprint = GuardMessage::Footprint("a".into(), Some([Endpoint::Cgroup(7)].into()));
+    state_after([isolated, may_run("a"), footprint])
+}
+
+#[test]
+fn service_that_was_cut_off_stays_so_until_it_is_gone() {
+    let open_until = |state: &GuardState| state.isolation_target().map(|it| it.open_until.0);
+    let mut state = isolating_state();
+    state.handle_message(Mono(5_900), GuardMessage::Renewed(7_000, 1_800));
+    assert_eq!(open_until(&state), Some(7_000));
+    state.handle_message(Mono(9_000), GuardMessage::Renewed(14_000, 8_800));
+    state.handle_message(Mono(9_000), GuardMessage::Unrefused(8_000, 8_800));
+    state.handle_message(Mono(9_000), step("a", LeaseExpiryAction::Keep, 0, None));
+    let mut successor = GuardState::default();
+    for message in state.to_messages() {
+        successor.handle_message(Mono(0), message);
+    }
+    for state in [&state, &successor] {
+        assert_eq!(open_until(state), Some(0));
+        assert_eq!(
+            state.isolation_report(Mono(9_500), None).cut_off,
+            ["a".into()].into()
+        );
+    }
+    state.handle_message(Mono(9_600), GuardMessage::Gone("a".into()));
+    assert_eq!(open_until(&state), None);
+}
+
+#[test]
+fn gate_opens_again_if_nothing_can_have_been_released() {
+    let mut state = isolating_state();
+    state.handle_message(Mono(9_000), GuardMessage::Renewed(14_000, 8_800));
+    state.handle_message(Mono(9_000), GuardMessage::Unrefused(500, 8_800));
+    assert_eq!(state.isolation_target().unwrap().open_until, Mono(14_000));
+}
+
+#[test]
+fn withdrawn_footprint_is_covered_until_the_record_has_changed() {
+    let covered = |state: &GuardState| state.isolation_target().unwrap().resources.len();
+    let mut state = isolating_state();
+    state.handle_message(Mono(1_000), GuardMessage::Footprint("a".into(), None));
+    assert_eq!(covered(&state), 1);
+    state.handle_message(
+        Mono(1_000),
+        step("a", LeaseExpiryAction::Stop, 90_000, None),
+    );
+    assert_eq!(covered(&state), 0);
 }

@@ -11,6 +11,10 @@ pub(in crate::simulation) struct Guard {
     pub(super) state: Option<GuardState>,
     /// What the kernel's gate enforces, even while the guard is frozen.
     pub(super) gate: Option<GateTarget>,
+    /// The same for the run lease.
+    pub(super) run_gate: Option<GateTarget>,
+    /// What the daemon has last told its state machine about that gate.
+    pub(super) verdicts: crate::node::stop_rules::LocalIsolation,
     /// Whether it has killed the daemon and is stopping resources.
     pub(in crate::simulation) is_busy: bool,
     /// The whole machine hangs until this time. Its services and its watchdog keep running.

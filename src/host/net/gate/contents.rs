@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
-use std::net::IpAddr;
 
 use netlink_packet_netfilter::NetfilterProtoFamily as Family;
 use netlink_packet_netfilter::nftables::{
     NfTablesMessage, RuleAttribute, RuleMessage, TableAttribute, TableMessage,
 };
 
-use super::rules::{IPV4, IPV6, OPEN};
+use super::rules::{self, OPEN, Set};
+use super::{Endpoint, GateTables};
 use crate::net::nf_tables::{Change, NfTables, RuleOutline, has_table_flags};
 
 /// What the `inet` and `arp` tables contain.
@@ -22,22 +22,17 @@ pub(super) struct Contents {
     pub(super) digest: u64,
     /// For each running timer, whether it expires.
     pub(super) timers: Vec<bool>,
-    inet_addresses: BTreeSet<IpAddr>,
-    arp_addresses: BTreeSet<IpAddr>,
+    /// The keys in each set of endpoints.
+    sets: Vec<(Set, BTreeSet<Vec<u8>>)>,
 }
 
 impl Contents {
     /// Fails with `NotFound` if a table or a set is missing.
-    pub(super) fn read(netlink: &mut NfTables, name: &str) -> io::Result<Self> {
+    pub(super) fn read(netlink: &mut NfTables, tables: GateTables) -> io::Result<Self> {
         let (mut contents, mut hasher) = (Self::default(), DefaultHasher::new());
-        for (family, sets, addresses) in [
-            (
-                Family::Inet,
-                &[IPV4, IPV6][..],
-                &mut contents.inet_addresses,
-            ),
-            (Family::ARP, &[IPV4], &mut contents.arp_addresses),
-        ] {
+        let name = tables.name();
+        let name = name.as_str();
+        for family in [Family::Inet, Family::ARP] {
             let attributes = vec![TableAttribute::Name(name.into())];
             let table = netlink.query(
                 family,
@@ -50,9 +45,11 @@ impl Contents {
             let outlines = rules.iter().map(|it| RuleOutline::parse(it));
             contents.rules.extend(outlines);
             (table, rules).hash(&mut hasher);
-            for set in sets {
+            for set in rules::endpoint_sets(family, tables.lease) {
                 let elements = netlink.elements(family, name, set.name)?;
-                addresses.extend(elements.iter().filter_map(|it| parse_address(&it.key)));
+                contents
+                    .sets
+                    .push((*set, elements.into_iter().map(|it| it.key).collect()));
             }
             let timers = netlink.elements(family, name, OPEN.name)?;
             contents.timers.extend(timers.iter().map(|it| it.expires));
@@ -67,14 +64,8 @@ impl Contents {
         !self.has_flags && self.rules == added
     }
 
-    /// Whether the sets hold exactly these addresses.
-    pub(super) fn covers(&self, addresses: &BTreeSet<IpAddr>) -> bool {
-        let ipv4 = addresses.iter().filter(|it| it.is_ipv4());
-        self.inet_addresses == *addresses && ipv4.eq(&self.arp_addresses)
+    /// Whether the sets hold exactly these endpoints.
+    pub(super) fn covers(&self, endpoints: &BTreeSet<Endpoint>) -> bool {
+        (self.sets.iter()).all(|(set, keys)| *keys == set.keys(endpoints))
     }
-}
-
-fn parse_address(key: &[u8]) -> Option<IpAddr> {
-    let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
-    ipv4.or(<[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
 }

@@ -7,6 +7,14 @@
 //! chain prerouting { ip daddr @ipv4 meta mark & 0 != @open drop; ... }
 //! chain output { oif lo meta mark & 0xffffff00 == MARK goto renew; ip saddr @ipv4 ... drop; ... }
 //! ```
+//!
+//! The tables of the run lease also cut off cgroups and ports, except on `lo`:
+//!
+//! ```text
+//! chain input { iif != lo meta mark & 0 != @open goto cut_in }
+//! chain cut_in { CGROUP @cgroups drop; ...; tcp dport @ports drop; ... }
+//! chain cut_out { CGROUP @cgroups goto refuse; ...; tcp sport @ports goto refuse; ... }
+//! ```
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -22,12 +30,13 @@ use netlink_packet_netfilter::nftables::{
 };
 use nix::libc;
 
+use super::{CGROUP_TEST_STEP, Endpoint, GateLease, GateTables, cgroup_match};
 use crate::net::nf_tables::Change;
 
 /// The chains run before connection tracking and other programs' rules.
 const PRIORITY: i32 = -450;
 const LOOPBACK_INDEX: u32 = 1;
-const REGISTER: Register = Register::Reg1;
+pub(super) const REGISTER: Register = Register::Reg1;
 /// A netlink attribute holds at most 64 KiB.
 const ELEMENTS_PER_MESSAGE: usize = 1024;
 /// Attributes of the expression `dynset`, which the netlink library lacks.
@@ -35,8 +44,9 @@ const DYNSET_NAME: u16 = 1;
 const DYNSET_OPERATION: u16 = 3;
 const DYNSET_KEY_REGISTER: u16 = 4;
 const DYNSET_TIMEOUT: u16 = 6;
+const REJECT_TYPE: u16 = 1;
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Set {
     pub(super) name: &'static str,
     /// The number by which `nft` knows the key's type.
@@ -49,16 +59,54 @@ pub(super) const OPEN: Set = Set {
     key_type: 19,
     key_bytes: 4,
 };
-pub(super) const IPV4: Set = Set {
+const IPV4: Set = Set {
     name: "ipv4",
     key_type: 7,
     key_bytes: 4,
 };
-pub(super) const IPV6: Set = Set {
+const IPV6: Set = Set {
     name: "ipv6",
     key_type: 8,
     key_bytes: 16,
 };
+
+const PORTS: Set = Set {
+    name: "ports",
+    key_type: 13,
+    key_bytes: 2,
+};
+const CGROUPS: Set = Set {
+    name: "cgroups",
+    key_type: cgroup_match::KEY_TYPE,
+    key_bytes: 4,
+};
+const TEST_CGROUP: Set = Set {
+    name: "test",
+    ..CGROUPS
+};
+
+impl Set {
+    /// Returns the keys of the endpoints that belong in this set.
+    pub(super) fn keys(self, endpoints: &BTreeSet<Endpoint>) -> BTreeSet<Vec<u8>> {
+        let key = |endpoint: &Endpoint| match (endpoint, self) {
+            (Endpoint::Address(IpAddr::V4(ip)), IPV4) => Some(ip.octets().into()),
+            (Endpoint::Address(IpAddr::V6(ip)), IPV6) => Some(ip.octets().into()),
+            (Endpoint::Port(port), PORTS) => Some(port.to_be_bytes().into()),
+            (Endpoint::Cgroup(id), CGROUPS | TEST_CGROUP) => Some(cgroup_match::key(*id).into()),
+            _ => None,
+        };
+        endpoints.iter().filter_map(key).collect()
+    }
+}
+
+/// Returns the sets that say what a table covers.
+pub(super) fn endpoint_sets(family: Family, lease: GateLease) -> &'static [Set] {
+    match (family, lease) {
+        (Family::ARP, _) => &[IPV4],
+        (_, GateLease::Short) => &[IPV4, IPV6],
+        (_, GateLease::Run) => &[IPV4, IPV6, CGROUPS, PORTS],
+    }
+}
 
 /// Collects the changes of one table.
 struct Table<'a> {
@@ -97,6 +145,8 @@ impl<'a> Table<'a> {
         if set == OPEN {
             attributes.push(SetAttribute::Flags(SetFlags::Timeout | SetFlags::Eval));
             attributes.push(SetAttribute::Description(vec![SetDescription::Size(1024)]));
+        } else if set.key_type == cgroup_match::KEY_TYPE {
+            attributes.push(SetAttribute::UserData(cgroup_match::set_user_data()));
         }
         self.push(NfTablesMessage::NewSet(SetMessage { attributes }));
     }
@@ -130,20 +180,15 @@ impl<'a> Table<'a> {
         }
     }
 
-    fn replace_elements(&mut self, set: Set, addresses: &BTreeSet<IpAddr>) {
+    fn replace_elements(&mut self, set: Set, endpoints: &BTreeSet<Endpoint>) {
         let attributes = vec![
             SetElementList::Table(self.name.into()),
             SetElementList::Set(set.name.into()),
         ];
         let all = SetElementMessage { attributes };
         self.push(NfTablesMessage::DeleteSetElement(all.clone()));
-        let keys = addresses.iter().filter_map(|ip| match (ip, set) {
-            (IpAddr::V4(ip), IPV4) => Some(value(&ip.octets())),
-            (IpAddr::V6(ip), IPV6) => Some(value(&ip.octets())),
-            _ => None,
-        });
-        let elements: Vec<_> = keys
-            .map(|key| ListAttribute::Element(vec![SetElementAttribute::Key(key)]))
+        let elements: Vec<_> = (set.keys(endpoints).iter())
+            .map(|key| ListAttribute::Element(vec![SetElementAttribute::Key(value(key))]))
             .collect();
         for elements in elements.chunks(ELEMENTS_PER_MESSAGE) {
             let mut message = all.clone();
@@ -165,10 +210,10 @@ pub(super) fn remove(name: &str) -> Vec<Change> {
 
 /// Replaces the tables. A packet with the mark `mark + n` sets the timer to the nth timeout.
 pub(super) fn install(
-    name: &str,
-    mark: u32,
+    tables: GateTables,
     timeouts_ms: impl Iterator<Item = u64> + Clone,
 ) -> Vec<Change> {
+    let (name, mark) = (&tables.name(), tables.mark);
     let renewal = |(mark, ms): (u32, u64)| {
         let is_step = [meta(MetaKey::Mark), equals(&mark.to_ne_bytes())];
         // An element keeps its first timeout, and a saved rule set fails to load if an update has
@@ -189,15 +234,11 @@ pub(super) fn install(
         .map(renewal)
         .chain([vec![discard()]]);
     let goto_renew = |interface| {
-        let goto = verdict(vec![
-            VerdictAttribute::Code(Verdict::Goto),
-            VerdictAttribute::Chain("renew".into()),
-        ]);
         let is_local = [meta(interface), equals(&LOOPBACK_INDEX.to_ne_bytes())];
         [
             is_local,
             masked_mark(0xffff_ff00),
-            [equals(&mark.to_ne_bytes()), goto],
+            [equals(&mark.to_ne_bytes()), goto("renew")],
         ]
         .concat()
     };
@@ -205,10 +246,11 @@ pub(super) fn install(
     for table in [&mut inet, &mut arp] {
         table.push(NfTablesMessage::NewTable(table.message()));
         table.add_set(OPEN);
-        table.add_set(IPV4);
+        for set in endpoint_sets(table.family, tables.lease) {
+            table.add_set(*set);
+        }
         table.add_chain("renew", None, renew.clone());
     }
-    inet.add_set(IPV6);
     let drop_ip = |set, offset| {
         let family = if set == IPV4 {
             Family::IPv4
@@ -228,12 +270,21 @@ pub(super) fn install(
         by_destination,
     );
     // Neighbour advertisements have the advertised address as their source.
-    let by_source = [
+    let mut output = vec![
         goto_renew(MetaKey::Oif),
         drop_ip(IPV4, 12),
         drop_ip(IPV6, 8),
     ];
-    inet.add_chain("output", Some(libc::NF_INET_LOCAL_OUT), by_source);
+    if tables.lease == GateLease::Run {
+        add_service_chains(&mut inet);
+        let test_mark = (mark | CGROUP_TEST_STEP).to_ne_bytes();
+        output.insert(
+            0,
+            vec![meta(MetaKey::Mark), equals(&test_mark), goto("test")],
+        );
+        output.push(goto_if_closed(MetaKey::Oif, "cut_out"));
+    }
+    inet.add_chain("output", Some(libc::NF_INET_LOCAL_OUT), output);
     arp.add_chain("input", Some(libc::NF_ARP_IN), [goto_renew(MetaKey::Iif)]);
     let by_sender = [drop_if_closed(IPV4, 14)];
     arp.add_chain("output", Some(libc::NF_ARP_OUT), by_sender);
@@ -243,36 +294,106 @@ pub(super) fn install(
         .collect()
 }
 
-/// Replaces the covered addresses.
-pub(super) fn cover(name: &str, addresses: &BTreeSet<IpAddr>) -> Vec<Change> {
-    let [mut inet, mut arp] = Table::both(name);
-    inet.replace_elements(IPV4, addresses);
-    inet.replace_elements(IPV6, addresses);
-    arp.replace_elements(IPV4, addresses);
-    inet.changes.into_iter().chain(arp.changes).collect()
+/// Adds the chains that cut off cgroups and ports.
+fn add_service_chains(inet: &mut Table<'_>) {
+    let by_cgroup = |set, verdict: Expressions| {
+        let rule = move |load| [load, [lookup(set, 0), verdict.clone()]].concat();
+        cgroup_match::load_keys().map(rule)
+    };
+    let is_protocol = |number: i32| [meta(MetaKey::L4Proto), equals(&[number as u8])];
+    let by_service = |port_offset, verdict: Expressions| {
+        let port = payload(libc::NFT_PAYLOAD_TRANSPORT_HEADER, port_offset, PORTS);
+        let by_port = [libc::IPPROTO_TCP, libc::IPPROTO_UDP].map(|it| {
+            [
+                &is_protocol(it)[..],
+                &[port.clone(), lookup(PORTS, 0), verdict.clone()],
+            ]
+            .concat()
+        });
+        by_cgroup(CGROUPS, verdict).chain(by_port)
+    };
+    // A connection that is only silenced would deliver its old data once the gate has opened.
+    let reset = Expressions::Other {
+        expression_type: "reject".into(),
+        attributes: vec![DefaultNla::new(
+            REJECT_TYPE,
+            libc::NFT_REJECT_TCP_RST.to_be_bytes().into(),
+        )],
+    };
+    let reset = [&is_protocol(libc::IPPROTO_TCP)[..], &[reset]].concat();
+    inet.add_set(TEST_CGROUP);
+    inet.add_chain("test", None, by_cgroup(TEST_CGROUP, discard()));
+    inet.add_chain("refuse", None, [reset, vec![discard()]]);
+    inet.add_chain("cut_out", None, by_service(0, goto("refuse")));
+    inet.add_chain("cut_in", None, by_service(2, discard()));
+    let input = [goto_if_closed(MetaKey::Iif, "cut_in")];
+    inet.add_chain("input", Some(libc::NF_INET_LOCAL_IN), input);
+}
+
+/// Replaces the covered endpoints.
+pub(super) fn cover(tables: GateTables, endpoints: &BTreeSet<Endpoint>) -> Vec<Change> {
+    let name = tables.name();
+    let changes = Table::both(&name).map(|mut table| {
+        for set in endpoint_sets(table.family, tables.lease) {
+            table.replace_elements(*set, endpoints);
+        }
+        table.changes
+    });
+    changes.concat()
+}
+
+/// Names the cgroup whose packets are dropped if they have the mark of the test.
+pub(super) fn set_test_cgroup(tables: GateTables, id: u64) -> Vec<Change> {
+    let name = tables.name();
+    let [mut inet, _] = Table::both(&name);
+    inet.replace_elements(TEST_CGROUP, &[Endpoint::Cgroup(id)].into());
+    inet.changes
+}
+
+fn goto_if_closed(interface: MetaKey, chain: &str) -> Vec<Expressions> {
+    let is_not_loopback = compare(Operator::NotEqual, &LOOPBACK_INDEX.to_ne_bytes());
+    [
+        [meta(interface), is_not_loopback],
+        masked_mark(0),
+        [lookup(OPEN, libc::NFT_LOOKUP_F_INV), goto(chain)],
+    ]
+    .concat()
 }
 
 /// Drops a packet whose network header has a covered address at `offset`, unless the timer runs.
 fn drop_if_closed(set: Set, offset: u32) -> Vec<Expressions> {
-    let address = Expressions::Payload(vec![
-        Payload::DestinationRegister(REGISTER),
-        Payload::Base(libc::NFT_PAYLOAD_NETWORK_HEADER.cast_unsigned()),
-        Payload::Offset(offset),
-        Payload::Len(set.key_bytes),
-    ]);
-    let lookup = |set: Set, flags: i32| {
-        Expressions::Lookup(vec![
-            Lookup::Set(set.name.into()),
-            Lookup::SourceRegister(REGISTER),
-            Lookup::Flags(flags.cast_unsigned()),
-        ])
-    };
+    let address = payload(libc::NFT_PAYLOAD_NETWORK_HEADER, offset, set);
     [
         [address, lookup(set, 0)],
         masked_mark(0),
         [lookup(OPEN, libc::NFT_LOOKUP_F_INV), discard()],
     ]
     .concat()
+}
+
+/// Loads a key for `set` from a header.
+fn payload(header: i32, offset: u32, set: Set) -> Expressions {
+    Expressions::Payload(vec![
+        Payload::DestinationRegister(REGISTER),
+        Payload::Base(header.cast_unsigned()),
+        Payload::Offset(offset),
+        Payload::Len(set.key_bytes),
+    ])
+}
+
+fn lookup(set: Set, flags: i32) -> Expressions {
+    Expressions::Lookup(vec![
+        Lookup::Set(set.name.into()),
+        Lookup::SourceRegister(REGISTER),
+        Lookup::Flags(flags.cast_unsigned()),
+    ])
+}
+
+fn goto(chain: &str) -> Expressions {
+    verdict(vec![
+        VerdictAttribute::Code(Verdict::Goto),
+        VerdictAttribute::Chain(chain.into()),
+    ])
 }
 
 fn set_timer(operation: i32, ms: u64) -> Expressions {
@@ -306,9 +427,13 @@ fn meta(key: MetaKey) -> Expressions {
 }
 
 fn equals(bytes: &[u8]) -> Expressions {
+    compare(Operator::Equal, bytes)
+}
+
+fn compare(operator: Operator, bytes: &[u8]) -> Expressions {
     Expressions::Cmp(vec![
         Cmp::SourceRegister(REGISTER),
-        Cmp::Op(Operator::Equal),
+        Cmp::Op(operator),
         Cmp::Data(value(bytes)),
     ])
 }

@@ -6,12 +6,16 @@
 //! the unit: every action reconnects and continues until its timeout.
 
 mod adoption;
-pub mod boot_gate;
 mod bus;
-mod cgroup;
 mod drop_in;
 pub mod inspection;
+mod parts;
+mod permit;
+pub mod script;
+mod site;
 mod state_changes;
+mod stop;
+pub mod unit_gate;
 
 use std::future::Future;
 use std::time::Duration;
@@ -26,10 +30,13 @@ use crate::terms::{AgentName, ExecStatus, OcfExit, Standard, Verb, span};
 use super::AgentEnvironment;
 
 pub use adoption::UnitAdopter;
-use bus::{ManagerProxy, UnitProxy};
-pub use cgroup::containing_cgroup;
+use bus::{ManagerProxy, UnitProxy, optional};
+use parts::{Part, Parts};
+use permit::UnitFiles;
 #[doc(hidden)]
-pub use cgroup::kill_cgroup;
+pub use permit::was_permitted;
+#[doc(hidden)]
+pub use site::{UnitSite, kill_cgroup, runs_by_itself, unit_site};
 pub use state_changes::UnitChanges;
 
 /// Internal action that kills a unit if the unit has not stopped by the stop deadline. No agent
@@ -56,6 +63,17 @@ pub fn is_unit(agent: &AgentName) -> bool {
         Standard::Service => !script().exists(),
         Standard::Ocf | Standard::Lsb | Standard::Stonith | Standard::Unknown => false,
     }
+}
+
+/// Returns the unit that an agent starts. On a host with systemd, an init script has one too.
+#[doc(hidden)]
+pub fn unit_of(agent_env: &AgentEnvironment, agent: &AgentName) -> Option<String> {
+    let has_unit = matches!(
+        agent.standard(),
+        Standard::Systemd | Standard::Service | Standard::Lsb
+    );
+    (has_unit && is_valid_name(&agent.kind) && agent_env.units.is_dir())
+        .then(|| unit_name(&agent.kind))
 }
 
 /// Generates the metadata of a unit, which has no parameters.
@@ -92,7 +110,9 @@ pub async fn run(
         agent_env,
         call,
         unit: &unit,
+        deadline: started.plus(call.timeout_ms),
         job: None,
+        stopping: None,
         bus_error: None,
     };
     let mut stop = std::pin::pin!(stop);
@@ -108,7 +128,10 @@ pub async fn run(
             ..Outcome::failed(ExecStatus::Cancelled, OcfExit::OK, String::new())
         },
     };
-    if call.task == Verb::Stop && outcome.status == ExecStatus::Done {
+    let is_probe = call.task == Verb::Monitor && !call.is_recurring();
+    if call.task == Verb::Stop && outcome.status == ExecStatus::Done
+        || is_probe && outcome.rc == OcfExit::NOT_RUNNING
+    {
         let left_ms = started.plus(call.timeout_ms).since(Mono::now());
         let wait = Duration::from_millis(left_ms.min(RELOAD_WAIT_MS));
         tokio::select! {
@@ -123,15 +146,39 @@ pub async fn run(
 
 /// Returns control of a stopped unit to systemd. Until then, a killed unit must not be restarted.
 async fn release(agent_env: &AgentEnvironment, call: &Invocation, unit: &str) {
-    cgroup::forget(agent_env, unit);
-    let is_urgent = call.params.iter().any(|(name, _)| name == URGENT_PARAMETER);
-    if drop_in::remove(agent_env, unit)
-        && !is_urgent
+    let is_urgent = call.param(URGENT_PARAMETER).is_some();
+    if let Some(parts) = UnitFiles::new(agent_env, unit).release()
         && let Ok(manager) = ManagerProxy::connect(agent_env).await
     {
-        // A restarting systemd reloads anyway.
-        let _ = manager.reload().await;
+        for slice in parts.all.iter().filter_map(|it| it.slice.as_deref()) {
+            let _ = manager.stop_unit(slice, "replace").await;
+        }
+        if !is_urgent {
+            // A restarting systemd reloads anyway.
+            let _ = manager.reload().await;
+        }
     }
+}
+
+/// Starts what the drop-ins of these parts refer to. Call this after the reload.
+async fn load(manager: &ManagerProxy<'static>, parts: &Parts) -> zbus::Result<()> {
+    for slice in parts.all.iter().filter_map(|it| it.slice.as_deref()) {
+        optional(manager.start_unit(slice, "replace").await.map(drop))?;
+    }
+    drop_in::start_target(manager).await
+}
+
+/// Starts those of the parts that a boot would have started, without waiting for them.
+async fn start_enabled(
+    manager: &ManagerProxy<'static>,
+    parts: impl Iterator<Item = &Part>,
+) -> zbus::Result<()> {
+    for Part { name, .. } in parts.filter(|it| !it.is_template()).collect::<Vec<_>>() {
+        if manager.unit(name).await?.is_enabled().await? {
+            optional(manager.start_unit(name, "replace").await.map(drop))?;
+        }
+    }
+    Ok(())
 }
 
 /// An action in progress. It outlives connections to the bus.
@@ -139,12 +186,32 @@ struct UnitAction<'a> {
     agent_env: &'a AgentEnvironment,
     call: &'a Invocation,
     unit: &'a str,
+    /// When its timeout ends, unless the daemon stalls.
+    deadline: Mono,
     /// The job, once systemd has accepted it. It is not requested again.
     job: Option<OwnedObjectPath>,
+    stopping: Option<stop::Stopping>,
     bus_error: Option<zbus::Error>,
 }
 
 impl UnitAction<'_> {
+    fn files(&self) -> UnitFiles<'_> {
+        UnitFiles::new(self.agent_env, self.unit)
+    }
+
+    fn is_clone(&self) -> bool {
+        self.call.param("CRM_meta_clone").is_some()
+    }
+
+    /// The parts of a clone need no owner, and stay under systemd's control.
+    async fn find_parts(&self, manager: &ManagerProxy<'static>) -> zbus::Result<Parts> {
+        let configured = permit::configured_units(self.agent_env);
+        Parts::find(manager, self.unit, |it| {
+            self.is_clone() || configured.contains(it)
+        })
+        .await
+    }
+
     async fn run(&mut self) -> Outcome {
         loop {
             let error = match self.attempt().await {
@@ -187,23 +254,7 @@ impl UnitAction<'_> {
         };
         match task {
             "start" => self.start(&manager, &unit).await,
-            "stop" => {
-                // An active unit stays active when its unit file is broken or removed. The unit can
-                // still be stopped in that case.
-                if load_error(&unit, self.unit).await?.is_some() && is_inactive(&unit).await? {
-                    return Ok(Outcome::done(0));
-                }
-                let parts = unit.parts().await;
-                let outcome = match self.run_job(&manager, &unit, "stop").await {
-                    // systemd refuses some stops, such as with `RefuseManualStop`, in any state.
-                    Err(error) if !bus::is_transient(&error) && is_inactive(&unit).await? => {
-                        Outcome::done(0)
-                    }
-                    result => result?,
-                };
-                await_parts(&manager, parts).await?;
-                Ok(outcome)
-            }
+            "stop" => self.stop(&manager, &unit).await,
             KILL => {
                 // systemd unloads inactive units and cannot kill a unit that is not loaded.
                 if is_inactive(&unit).await? {
@@ -213,7 +264,7 @@ impl UnitAction<'_> {
                 let _ = manager.kill_unit(self.unit, "all", SIGKILL).await;
                 self.run_job(&manager, &unit, "stop").await
             }
-            "monitor" | "status" => self.monitor(&unit).await,
+            "monitor" | "status" => self.monitor(&manager, &unit).await,
             other => {
                 let reason = format!("a systemd unit has no action `{other}`");
                 Ok(Outcome::failed(
@@ -234,7 +285,9 @@ impl UnitAction<'_> {
             if let Some(error) = load_error(unit, self.unit).await? {
                 return Ok(error);
             }
-            drop_in::write(self.agent_env, self.unit);
+            let parts = self.find_parts(manager).await?;
+            self.files().record(&parts);
+            self.files().grant(&parts);
             // systemd refuses to reload while `/run` is full, but still starts units.
             match manager.reload().await {
                 Err(error) if !bus::is_transient(&error) => tracing::warn!(
@@ -244,32 +297,77 @@ impl UnitAction<'_> {
                 ),
                 result => result?,
             }
-            drop_in::start_target(manager).await?;
+            load(manager, &parts).await?;
             // The cluster limits the restarts, so systemd's own limit must not refuse this one.
-            let _ = manager.reset_failed_unit(self.unit).await;
+            for part in parts.all.iter().filter(|it| !it.is_template()) {
+                let _ = manager.reset_failed_unit(&part.name).await;
+            }
+            // A socket cannot start after its service.
+            start_enabled(
+                manager,
+                parts.others().filter(|it| it.name.ends_with(".socket")),
+            )
+            .await?;
         }
         let mut outcome = self.run_job(manager, unit, "start").await?;
-        if outcome.rc == OcfExit::OK {
-            if read_state(unit).await?.0 == UnitActivity::Active {
-                self.record_cgroup(unit).await?;
-            } else if !unit.condition_result().await? {
-                return Ok(skipped_start_outcome(self.unit));
+        if outcome.rc != OcfExit::OK {
+            if let (Some(reason), Some(ending)) = (&mut outcome.reason, unit.ending().await) {
+                *reason += &format!(": it {ending}");
             }
-        } else if let (Some(reason), Some(ending)) = (&mut outcome.reason, unit.ending().await) {
-            *reason += &format!(": it {ending}");
+        } else if read_state(unit).await?.0 == UnitActivity::Active {
+            let parts = self.find_parts(manager).await?;
+            self.files().record(&parts);
+            start_enabled(
+                manager,
+                parts.others().filter(|it| !it.name.ends_with(".socket")),
+            )
+            .await?;
+            outcome = self.check_group(manager, &parts).await?;
+        } else if !unit.condition_result().await? {
+            return Ok(skipped_start_outcome(self.unit));
         }
         Ok(outcome)
     }
 
-    async fn record_cgroup(&self, unit: &UnitProxy<'_>) -> zbus::Result<()> {
-        if self.unit.ends_with(".service") {
-            let control_group = match unit.control_group().await {
-                Err(error) if bus::is_transient(&error) => return Err(error),
-                result => result.unwrap_or_default(),
-            };
-            cgroup::record(self.agent_env, self.unit, &control_group);
+    /// Judges an active unit that has no daemon of its own by those of its parts.
+    async fn check_group(
+        &self,
+        manager: &ManagerProxy<'static>,
+        parts: &Parts,
+    ) -> zbus::Result<Outcome> {
+        let is_group = parts
+            .all
+            .first()
+            .is_some_and(|it| !it.is_daemon && !it.is_trigger());
+        let template = is_group
+            .then(|| parts::instance_template(self.unit))
+            .flatten();
+        let mut ended = template.map(|it| format!("no instance of {it} runs"));
+        let mut has_active = false;
+        for Part { name, .. } in parts.others().filter(|it| is_group && it.is_daemon) {
+            let part = manager.unit(name).await?;
+            // A monitor must not time out for a part that a package restarts.
+            while self.call.task == Verb::Start && part.has_job().await? {
+                tokio::time::sleep(bus::RETRY_DELAY).await;
+            }
+            let (has_job, (activity, state)) = (part.has_job().await?, read_state(&part).await?);
+            if has_job || activity != UnitActivity::Inactive {
+                has_active = true;
+                continue;
+            }
+            let reason = format!(
+                "{name} {}",
+                part.ending().await.unwrap_or(format!("is {state}"))
+            );
+            if state == "failed" {
+                return Ok(Outcome::failed(ExecStatus::Done, OcfExit::ERROR, reason));
+            }
+            ended = Some(reason);
         }
-        Ok(())
+        let failure = ended.filter(|_| !has_active);
+        Ok(failure.map_or(Outcome::done(0), |it| {
+            Outcome::failed(ExecStatus::Done, OcfExit::ERROR, it)
+        }))
     }
 
     /// Starts or stops the unit and waits for the job to finish.
@@ -320,7 +418,8 @@ impl UnitAction<'_> {
             tokio::time::sleep(JOB_POLL_INTERVAL).await;
             if unit.has_job().await? {
                 if !is_unblocked && drop_in::blocks_job(manager).await? {
-                    drop_in::remove(self.agent_env, name);
+                    let parts = self.files().parts().unwrap_or_else(|| Parts::only(name));
+                    drop_in::remove(self.agent_env, &parts);
                     manager.reload().await?;
                     is_unblocked = true;
                 }
@@ -343,7 +442,11 @@ impl UnitAction<'_> {
     }
 
     /// Reports whether the unit is active, polling while it is in a transitional state.
-    async fn monitor(&self, unit: &UnitProxy<'_>) -> zbus::Result<Outcome> {
+    async fn monitor(
+        &self,
+        manager: &ManagerProxy<'static>,
+        unit: &UnitProxy<'_>,
+    ) -> zbus::Result<Outcome> {
         // Limitation: a unit that stays in a transitional state is reported as timed out, never as
         // pending.
         let pause = Duration::from_millis(2_000.min(self.call.timeout_ms / 10).max(10));
@@ -354,10 +457,23 @@ impl UnitAction<'_> {
             let (activity, state) = read_state(unit).await?;
             match activity {
                 UnitActivity::Active => {
-                    self.record_cgroup(unit).await?;
-                    return Ok(Outcome::done(0));
+                    let is_simple = |it: &Parts| matches!(&it.all[..], [only] if only.is_daemon);
+                    if self.call.is_recurring()
+                        && self.files().parts().is_some_and(|it| is_simple(&it))
+                    {
+                        return Ok(Outcome::done(0));
+                    }
+                    let parts = self.find_parts(manager).await?;
+                    self.files().record(&parts);
+                    return match self.call.is_recurring() {
+                        true => self.check_group(manager, &parts).await,
+                        false => Ok(Outcome::done(0)),
+                    };
                 }
                 UnitActivity::Inactive if !has_job => {
+                    if let Some(outcome) = self.check_remains(manager, &state).await? {
+                        return Ok(outcome);
+                    }
                     let ending = match self.call.is_recurring() || state == "failed" {
                         true => unit.ending().await,
                         false => None,
@@ -378,22 +494,39 @@ impl UnitAction<'_> {
             }
         }
     }
-}
 
-/// Waits for the units to which a stop has spread. Their jobs can outlast the one that caused them.
-async fn await_parts(manager: &ManagerProxy<'static>, mut parts: Vec<String>) -> zbus::Result<()> {
-    let mut seen = std::collections::BTreeSet::new();
-    while let Some(name) = parts.pop() {
-        if !seen.insert(name.clone()) {
-            continue;
+    /// Returns the result of a monitor if something is left of a unit that is in this inactive state.
+    async fn check_remains(
+        &self,
+        manager: &ManagerProxy<'static>,
+        state: &str,
+    ) -> zbus::Result<Option<Outcome>> {
+        let parts = self.find_parts(manager).await?;
+        if let Some(failure) = self.failed_stop(manager, &parts).await? {
+            return Ok(Some(failure));
         }
-        let part = manager.unit(&name).await?;
-        parts.extend(part.parts().await);
-        while part.has_job().await? && read_state(&part).await?.0 != UnitActivity::Inactive {
-            tokio::time::sleep(bus::RETRY_DELAY).await;
+        // A timer or a path serves nobody.
+        for part in parts
+            .others()
+            .filter(|it| it.is_daemon || it.name.ends_with(".socket"))
+        {
+            if read_state(&manager.unit(&part.name).await?).await?.0 == UnitActivity::Inactive {
+                continue;
+            }
+            self.files().record(&parts);
+            // A service may exit while it is idle, if its socket listens.
+            if !self.call.monitors_running_service() || part.is_trigger() && state == "inactive" {
+                return Ok(Some(Outcome::done(0)));
+            }
+            let reason = format!("{} is {state}, and {} is left", self.unit, part.name);
+            return Ok(Some(Outcome::failed(
+                ExecStatus::Done,
+                OcfExit::ERROR,
+                reason,
+            )));
         }
+        Ok(None)
     }
-    Ok(())
 }
 
 /// Returns the full unit name. The default suffix is `.service`.
@@ -503,6 +636,8 @@ async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Out
 fn job_outcome(verb: &str, unit: &str, result: &str) -> Outcome {
     match result {
         "done" => Outcome::done(0),
+        // Another job has replaced it. The stop goes on until the unit has ended.
+        "canceled" if verb == "stop" => Outcome::done(0),
         "timeout" => {
             let reason = format!("systemd {verb} job for {unit} timed out");
             Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)

@@ -2,12 +2,15 @@
 //! fencing, reboots and manual confirmations.
 //!
 //! Safety property S3: a start or promotion is dispatched only if the owner is a member that has
-//! committed to stopping or demoting the resource, and the resource's stop budget has elapsed. Two
+//! committed to stopping or demoting the resource, and the resource's stop budget has elapsed or
+//! the gate has cut it off. Two
 //! kinds of entry always block the action: entries without a commitment (for a remote node or a
 //! migration target), and entries with a failed stop.
 
 use super::*;
-use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
+use crate::coordinator::ownership::{
+    self, ExpiryCommitment, Exposure, Isolation, LeaseExpiryAction,
+};
 use crate::coordinator::{Startup, TimeWithoutLease};
 use crate::seeded::{Bug, seed};
 
@@ -37,6 +40,7 @@ struct Case {
     node_id: &'static str,
     on_loss: Option<LeaseExpiryAction>,
     stop_failed: bool,
+    isolation: Isolation,
     /// The competing action is the promotion of a clone instance, not the start of a primitive.
     promotes: bool,
 }
@@ -57,10 +61,19 @@ impl Case {
                 node_id,
                 on_loss,
                 stop_failed,
+                isolation: Isolation::Unknown,
                 promotes,
             })
         });
-        cases.concat()
+        let verdicts = [
+            Isolation::Exposed(Exposure::NoGate),
+            Isolation::After(BUDGET_MS - 1),
+        ];
+        let variants = verdicts.map(|isolation| Self {
+            isolation,
+            ..cases[2][0]
+        });
+        [cases.concat(), variants.into()].concat()
     }
 
     /// Whether an elapsed stop budget proves that the competing action is safe.
@@ -92,6 +105,7 @@ impl Case {
                 short_lease_ms: None,
                 is_gated: false,
                 backstop: crate::coordinator::ownership::Backstop::Kill,
+                isolation: self.isolation,
             };
             entry = commitment.write_to(entry);
         }
@@ -159,7 +173,11 @@ fn explore() -> Result<(), String> {
             let Some(done) = case.dispatched_after(steps) else {
                 continue;
             };
-            if !(case.expires() && steps[..done].contains(&Step::BudgetPasses)) {
+            let is_proof = |it: &Step| {
+                *it == Step::BudgetPasses
+                    || *it == Step::BudgetAlmostPasses && case.isolation.ms().is_some()
+            };
+            if !(case.expires() && steps[..done].iter().any(is_proof)) {
                 return Err(format!("S3: {case:?} after {:?}", &steps[..done]));
             }
             is_recovered = true;

@@ -11,6 +11,7 @@ const STOPS: ExpiryCommitment = ExpiryCommitment {
     short_lease_ms: None,
     is_gated: false,
     backstop: crate::coordinator::ownership::Backstop::Kill,
+    isolation: crate::coordinator::ownership::Isolation::Unknown,
 };
 
 /// An idle cluster in which h2 owns `vip`.

@@ -1,4 +1,4 @@
-//! Installs the drop-in for managed units that the cluster found running, as after a migration.
+//! Installs the permit and the drop-ins for managed units that the cluster found running, as after a migration.
 //! This is a task of its own, so that no monitor waits for a reload and many units share one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::bus::{self, ManagerProxy};
-use super::{AgentEnvironment, drop_in, unit_name};
+use super::parts::Parts;
+use super::permit::UnitFiles;
+use super::{AgentEnvironment, unit_name};
 use crate::executor::types::{Invocation, Outcome};
 use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
 
@@ -73,6 +75,7 @@ impl UnitAdopter {
     pub fn end(&self, call: &Invocation, outcome: &Outcome) {
         let is_active = outcome.status == ExecStatus::Done && outcome.rc == OcfExit::OK;
         if call.task != Verb::Monitor || !is_active {
+            (self.0).send_if_modified(|units| units.active.remove(&call.rsc).is_some());
             return;
         }
         let meta = |name: &str| {
@@ -94,13 +97,16 @@ impl UnitAdopter {
 
 async fn run(agent_env: Arc<AgentEnvironment>, mut units: watch::Receiver<Units>) {
     while units.changed().await.is_ok() {
-        let (mut is_needed, mut has_changed) = (false, false);
-        // The borrow delays `begin`, so no drop-in is written after its unit's stop.
+        let mut adopted = Vec::new();
+        // The borrow delays `begin`, so nothing is written after a unit's stop has begun.
         for unit in units.borrow_and_update().wanted() {
-            is_needed = true;
-            has_changed |= drop_in::write(&agent_env, unit);
+            let files = UnitFiles::new(&agent_env, unit);
+            let parts = files.parts().unwrap_or_else(|| Parts::only(unit));
+            adopted.extend(files.grant(&parts).then_some(parts));
         }
-        while is_needed && let Err(error) = load(&agent_env, has_changed).await {
+        while !adopted.is_empty()
+            && let Err(error) = load(&agent_env, &adopted).await
+        {
             if !bus::is_transient(&error) {
                 tracing::warn!(
                     %error,
@@ -114,10 +120,11 @@ async fn run(agent_env: Arc<AgentEnvironment>, mut units: watch::Receiver<Units>
     }
 }
 
-async fn load(agent_env: &AgentEnvironment, has_changed: bool) -> zbus::Result<()> {
+async fn load(agent_env: &AgentEnvironment, adopted: &[Parts]) -> zbus::Result<()> {
     let manager = ManagerProxy::connect(agent_env).await?;
-    if has_changed {
-        manager.reload().await?;
+    manager.reload().await?;
+    for parts in adopted {
+        super::load(&manager, parts).await?;
     }
-    drop_in::start_target(&manager).await
+    Ok(())
 }

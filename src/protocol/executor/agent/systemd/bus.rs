@@ -62,6 +62,14 @@ pub(super) trait Unit {
     #[zbus(property(emits_changed_signal = "false"))]
     fn asserts(&self) -> zbus::Result<Vec<Condition>>;
     #[zbus(property(emits_changed_signal = "false"))]
+    fn names(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn part_of(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn triggers(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn triggered_by(&self) -> zbus::Result<Vec<String>>;
+    #[zbus(property(emits_changed_signal = "false"))]
     fn conditions(&self) -> zbus::Result<Vec<Condition>>;
     #[zbus(property(emits_changed_signal = "false"))]
     fn condition_result(&self) -> zbus::Result<bool>;
@@ -73,7 +81,23 @@ pub(super) trait Unit {
     interface = "org.freedesktop.systemd1.Service",
     default_service = "org.freedesktop.systemd1"
 )]
-trait Service {
+pub(super) trait Service {
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn slice(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"), name = "Type")]
+    fn kind(&self) -> zbus::Result<String>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn exec_stop(&self) -> zbus::Result<Vec<ExecCommand>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn exec_stop_post(&self) -> zbus::Result<Vec<ExecCommand>>;
+    #[zbus(property(emits_changed_signal = "false"), name = "CPUWeight")]
+    fn cpu_weight(&self) -> zbus::Result<u64>;
+    #[zbus(property(emits_changed_signal = "false"), name = "IOWeight")]
+    fn io_weight(&self) -> zbus::Result<u64>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn memory_min(&self) -> zbus::Result<u64>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn memory_low(&self) -> zbus::Result<u64>;
     #[zbus(property(emits_changed_signal = "false"), name = "TimeoutStartUSec")]
     fn timeout_start_us(&self) -> zbus::Result<u64>;
     #[zbus(property(emits_changed_signal = "false"), name = "TimeoutStopUSec")]
@@ -114,6 +138,17 @@ trait Service {
     fn environment_files(&self) -> zbus::Result<Vec<(String, bool)>>;
 }
 
+#[zbus::proxy(
+    interface = "org.freedesktop.systemd1.Socket",
+    default_service = "org.freedesktop.systemd1"
+)]
+pub(super) trait Socket {
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn listen(&self) -> zbus::Result<Vec<(String, String)>>;
+    #[zbus(property(emits_changed_signal = "false"))]
+    fn accept(&self) -> zbus::Result<bool>;
+}
+
 /// A kind, whether one of several suffices, whether it is negated, its argument and its last result.
 type Condition = (String, bool, bool, String, i32);
 
@@ -139,13 +174,25 @@ impl UnitProxy<'_> {
         Ok(self.job().await?.0 != 0)
     }
 
-    /// Returns the cgroup of a service, relative to the root of the hierarchy.
-    pub(super) async fn control_group(&self) -> zbus::Result<String> {
-        self.service().await?.control_group().await
+    /// Whether systemd starts the unit at boot.
+    pub(super) async fn is_enabled(&self) -> zbus::Result<bool> {
+        let state = optional(self.unit_file_state().await)?;
+        Ok(matches!(&*state, "enabled" | "enabled-runtime"))
+    }
+
+    /// Whether a service's last stop command has failed, or its stop has timed out.
+    pub(super) async fn has_failed_to_stop(&self) -> zbus::Result<bool> {
+        let service = self.service().await?;
+        let has_failed = |(_, _, is_ignored, .., status): &ExecCommand| !is_ignored && *status != 0;
+        Ok(match optional(service.result().await)?.as_str() {
+            "success" | "" => false,
+            "timeout" => true,
+            _ => optional(service.exec_stop().await)?.iter().any(has_failed),
+        })
     }
 
     /// Returns the units that stop when this one does. An older systemd lacks some of the lists.
-    pub(super) async fn parts(&self) -> Vec<String> {
+    pub(super) async fn dependents(&self) -> Vec<String> {
         let lists = tokio::join!(
             self.consists_of(),
             self.bound_by(),
@@ -237,7 +284,14 @@ impl UnitProxy<'_> {
         Ok(needs)
     }
 
-    async fn service(&self) -> zbus::Result<ServiceProxy<'_>> {
+    pub(super) async fn socket(&self) -> zbus::Result<SocketProxy<'_>> {
+        let socket = SocketProxy::builder(self.inner().connection())
+            .path(self.inner().path())
+            .cache_properties(CacheProperties::No);
+        socket.build().await
+    }
+
+    pub(super) async fn service(&self) -> zbus::Result<ServiceProxy<'_>> {
         let service = ServiceProxy::builder(self.inner().connection())
             .path(self.inner().path())
             .cache_properties(CacheProperties::No);
@@ -260,6 +314,14 @@ impl ManagerProxy<'static> {
             .path(self.load_unit(name).await?)
             .cache_properties(CacheProperties::No);
         unit.build().await
+    }
+}
+
+/// Replaces a refusal by the default, as for a property that this systemd or kind of unit lacks.
+pub(super) fn optional<T: Default>(result: zbus::Result<T>) -> zbus::Result<T> {
+    match result {
+        Err(error) if !is_transient(&error) => Ok(T::default()),
+        result => result,
     }
 }
 

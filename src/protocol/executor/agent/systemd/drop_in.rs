@@ -1,5 +1,5 @@
-//! The drop-in of a managed unit. It disables automatic restarts, and keeps systemd from stopping
-//! the unit at shutdown before the cluster does.
+//! The drop-in of a managed unit. It disables automatic restarts, gives a service a slice of its own,
+//! and keeps systemd from stopping the unit at shutdown before the cluster does.
 //!
 //! Units are ordered before [`TARGET`], and the target before the daemon. Ordering applies only
 //! between units that both have a job, and the target has one only at shutdown. A direct ordering
@@ -10,45 +10,54 @@ use std::{fs, io};
 
 use super::AgentEnvironment;
 use super::bus::{self, ManagerProxy};
+use super::parts::{Part, Parts};
 
 pub(super) const TARGET: &str = "systole-resources.target";
 
 const TARGET_TEXT: &str = "[Unit]\nDescription=Cluster Controlled Units\n\
     Before=pacemaker.service pacemaker_remote.service systole.service systole-remote.service\n";
 
-pub(super) fn path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
+fn path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
     let directory = agent_env.units.join(format!("{unit}.d"));
     directory.join("50-pacemaker.conf")
 }
 
-fn text(unit: &str) -> String {
-    let mut text = format!("[Unit]\nDescription=Cluster Controlled {unit}\nBefore={TARGET}\n");
-    if unit.ends_with(".service") {
+fn text(Part { name, slice, .. }: &Part) -> String {
+    let mut text = format!("[Unit]\nDescription=Cluster Controlled {name}\nBefore={TARGET}\n");
+    if name.ends_with(".service") {
         text.push_str("\n[Service]\nRestart=no\n");
+        text.extend(slice.iter().map(|it| format!("Slice={it}\n")));
     }
     text
+}
+
+/// Returns the units that get a drop-in, and its text.
+fn texts(parts: &Parts) -> impl Iterator<Item = (&str, String)> {
+    parts.all.iter().flat_map(|part| {
+        let slice = (part.slice.as_deref()).filter(|_| !part.slice_settings.is_empty());
+        let slice = slice.map(|it| (it, format!("[Slice]\n{}", part.slice_settings)));
+        std::iter::once((part.name.as_str(), text(part))).chain(slice)
+    })
 }
 
 pub(super) fn exists(agent_env: &AgentEnvironment, unit: &str) -> bool {
     path(agent_env, unit).exists()
 }
 
-/// Writes a unit's drop-in and the target. Returns whether a file has changed.
-pub(super) fn write(agent_env: &AgentEnvironment, unit: &str) -> bool {
-    let files = [
-        (agent_env.units.join(TARGET), TARGET_TEXT.to_owned()),
-        (path(agent_env, unit), text(unit)),
-    ];
+/// Writes the drop-ins of all parts, and the target. Returns whether a file has changed.
+pub(super) fn write(agent_env: &AgentEnvironment, parts: &Parts) -> bool {
+    let target = (TARGET, agent_env.units.join(TARGET), TARGET_TEXT.to_owned());
+    let files = texts(parts).map(|(unit, text)| (unit, path(agent_env, unit), text));
     let mut has_changed = false;
-    for (file, text) in files {
-        has_changed |= replace(&file, &text, unit).unwrap_or_else(|error| {
+    for (unit, file, text) in files.chain([target]) {
+        has_changed |= replace(&file, &text, &parts.all[0].name).unwrap_or_else(|error| {
             tracing::error!(
                 path = %file.display(),
                 %error,
                 "failed to write {}: {error}; systemd may restart or stop {unit} by itself",
                 file.display()
             );
-            // The unit's start depends on the file, and an empty one fits into a full `/run`.
+            // The file also marks the unit as the cluster's, and an empty one fits into a full `/run`.
             let _ = fs::File::create_new(&file);
             false
         });
@@ -67,12 +76,14 @@ pub(super) fn replace(file: &Path, text: &str, unit: &str) -> io::Result<bool> {
     fs::rename(temporary, file).map(|()| true)
 }
 
-/// Removes a unit's drop-in. Returns whether it had one.
-pub(super) fn remove(agent_env: &AgentEnvironment, unit: &str) -> bool {
-    let file = path(agent_env, unit);
-    let is_removed = fs::remove_file(&file).is_ok();
-    // The directory may contain other drop-ins.
-    let _ = file.parent().map(fs::remove_dir);
+/// Removes the drop-ins of all parts. Returns whether there was one.
+pub(super) fn remove(agent_env: &AgentEnvironment, parts: &Parts) -> bool {
+    let mut is_removed = false;
+    for file in texts(parts).map(|(unit, _)| path(agent_env, unit)) {
+        is_removed |= fs::remove_file(&file).is_ok();
+        // The directory may contain other drop-ins.
+        let _ = file.parent().map(fs::remove_dir);
+    }
     is_removed
 }
 

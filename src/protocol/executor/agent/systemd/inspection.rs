@@ -1,6 +1,7 @@
 //! Reads whether units could be started, and whether systemd starts them by itself.
 
 use super::bus::UnitNeeds;
+use super::parts::Parts;
 use super::{AgentEnvironment, ManagerProxy, load_error, unit_name};
 
 /// What systemd knows about a unit.
@@ -14,6 +15,8 @@ pub struct UnitReport {
     pub is_enabled: bool,
     /// Whether it is active.
     pub is_active: bool,
+    /// Whether a daemon is among its other parts.
+    pub groups_daemons: bool,
     /// What a start needs, except the files that something may create first.
     pub needs: UnitNeeds,
 }
@@ -44,7 +47,7 @@ pub async fn inspect_units(
     Ok(reports)
 }
 
-/// Returns the start and stop timeouts of a unit in microseconds, if it is a service.
+/// Returns the longest start and stop timeouts of a unit's services in microseconds, if it has any.
 ///
 /// # Errors
 /// Fails if systemd cannot be reached.
@@ -57,10 +60,17 @@ pub async fn timeouts_us(
     let Ok(unit) = manager.unit(&name).await else {
         return Ok(None);
     };
-    match name.ends_with(".service") && unit.load_state().await? == "loaded" {
-        true => unit.timeouts_us().await.map(Some),
-        false => Ok(None),
+    if unit.load_state().await? != "loaded" {
+        return Ok(None);
     }
+    let mut longest = None;
+    let parts = Parts::find(&manager, &name, |_| false).await?;
+    for part in (parts.all.iter()).filter(|it| it.name.ends_with(".service") && !it.is_template()) {
+        let (start, stop) = manager.unit(&part.name).await?.timeouts_us().await?;
+        let (longest_start, longest_stop) = longest.unwrap_or_default();
+        longest = Some((start.max(longest_start), stop.max(longest_stop)));
+    }
+    Ok(longest)
 }
 
 async fn inspect(manager: &ManagerProxy<'static>, name: &str) -> zbus::Result<UnitReport> {
@@ -98,14 +108,13 @@ async fn inspect(manager: &ManagerProxy<'static>, name: &str) -> zbus::Result<Un
             && !it.contains(['*', '?', '[', '$'])
             && !["/run/", "/var/"].iter().any(|dir| it.starts_with(dir))
     });
+    let parts = Parts::find(manager, name, |_| false).await?;
     Ok(UnitReport {
+        groups_daemons: parts.others().any(|it| it.is_daemon),
         needs,
         name: name.to_owned(),
         obstacle,
         is_active: unit.active_state().await? == "active",
-        is_enabled: unit
-            .unit_file_state()
-            .await
-            .is_ok_and(|it| matches!(&*it, "enabled" | "enabled-runtime")),
+        is_enabled: unit.is_enabled().await?,
     })
 }

@@ -1,60 +1,104 @@
-//! Records the cgroup of each running service, so that it can be killed while systemd serves no
-//! requests, as during a reload. The record is a symbolic link in `/run`.
+//! Where a unit's processes are. This needs no request, so it works while systemd is reloading.
 
-use std::fs;
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::Path;
 
-use rustix::fs::Access;
-
-use super::{AgentEnvironment, drop_in, unit_name};
+use super::parts::{Parts, SLICE_PREFIX, slice_cgroup};
+use super::permit::UnitFiles;
+use super::unit_gate::SYSTEM_UNITS;
+use super::{AgentEnvironment, drop_in, unit_of};
 use crate::process::ControlGroup;
-use crate::terms::{AgentName, Standard};
+use crate::terms::AgentName;
 
-/// The directory of the links, in the unit directory. systemd ignores hidden files.
-const DIRECTORY: &str = ".systole-cgroups";
-
-fn link_path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
-    agent_env.units.join(DIRECTORY).join(unit)
+/// The cgroups and ports of a unit and its parts.
+#[derive(Debug, Clone, Default)]
+pub struct UnitSite {
+    /// Their slices, and the cgroups of services that were started outside these.
+    pub cgroups: Vec<ControlGroup>,
+    /// The ports on which systemd listens for them.
+    pub ports: BTreeSet<u16>,
+    /// Whether a restart of a part leaves it in these cgroups.
+    pub is_stable: bool,
+    /// Whether the unit is a socket, timer or path, whose service need not run.
+    pub is_on_demand: bool,
+    /// Whether it is a daemon whose stop runs no command.
+    pub is_plain: bool,
 }
 
-/// Records the `ControlGroup` property of a unit, if this process may kill that cgroup.
-pub(super) fn record(agent_env: &AgentEnvironment, unit: &str, control_group: &str) {
-    let is_writable = |group: &ControlGroup| {
-        rustix::fs::access(group.path().join("cgroup.procs"), Access::WRITE_OK).is_ok()
-    };
-    // An empty property would name the root of the hierarchy.
-    let group = ControlGroup::find(control_group)
-        .filter(|group| control_group.ends_with(".service") && is_writable(group));
-    let link = link_path(agent_env, unit);
-    if fs::read_link(&link).ok().as_deref() == group.as_ref().map(ControlGroup::path) {
-        return;
+impl Parts {
+    /// Returns the existing cgroups of the services.
+    pub(super) fn cgroups(&self) -> Vec<ControlGroup> {
+        let slices = self
+            .all
+            .iter()
+            .filter_map(|it| it.slice.as_deref())
+            .map(slice_cgroup);
+        let own = self.all.iter().filter_map(|it| it.cgroup.clone());
+        let outside = own.filter(|it| it.ends_with(".service") && !it.contains(SLICE_PREFIX));
+        slices
+            .chain(outside)
+            .filter_map(|it| ControlGroup::find(&it))
+            .collect()
     }
-    forget(agent_env, unit);
-    if let Some(group) = group {
-        // Without the link, the unit counts as not contained.
-        let _ = fs::create_dir_all(agent_env.units.join(DIRECTORY));
-        let _ = std::os::unix::fs::symlink(group.path(), link);
-    }
 }
 
-pub(super) fn forget(agent_env: &AgentEnvironment, unit: &str) {
-    let _ = fs::remove_file(link_path(agent_env, unit));
+/// Returns the site of a unit that the cluster runs. Without the drop-in, systemd might restart it.
+pub fn unit_site(agent_env: &AgentEnvironment, unit: &str) -> Option<UnitSite> {
+    let parts = UnitFiles::new(agent_env, unit).parts();
+    let parts = parts.filter(|_| drop_in::exists(agent_env, unit))?;
+    let has_slice = |slice: &str| ControlGroup::find(&slice_cgroup(slice)).is_some();
+    let mut services = parts.all.iter().filter(|it| it.name.ends_with(".service"));
+    let own = parts.all.first()?;
+    Some(UnitSite {
+        cgroups: parts.cgroups(),
+        is_stable: services.all(|it| it.slice.as_deref().is_some_and(has_slice)),
+        is_on_demand: own.is_trigger(),
+        is_plain: own.is_daemon && !parts.has_stop_command,
+        ports: parts.ports,
+    })
 }
 
-/// Returns the cgroup whose kill stops the unit. Without the drop-in, systemd might restart it.
-pub fn containing_cgroup(agent_env: &AgentEnvironment, unit: &str) -> Option<PathBuf> {
-    let path = fs::read_link(link_path(agent_env, unit)).ok();
-    path.filter(|_| drop_in::exists(agent_env, unit))
-}
-
-/// Kills the processes of a unit without asking systemd. Does nothing for other agents, or if the
-/// unit's cgroup is unknown. Touches no disk.
+/// Kills the processes of a unit and its parts. Does nothing for other agents, or if the cgroups are
+/// unknown. Touches no disk.
 #[doc(hidden)]
 pub fn kill_cgroup(agent_env: &AgentEnvironment, agent: &AgentName) {
-    if matches!(agent.standard(), Standard::Systemd | Standard::Service)
-        && let Ok(path) = fs::read_link(link_path(agent_env, &unit_name(&agent.kind)))
-    {
+    let parts = unit_of(agent_env, agent).and_then(|it| UnitFiles::new(agent_env, &it).parts());
+    for cgroup in parts.iter().flat_map(Parts::cgroups) {
         // The action `kill` reports what is left.
-        let _ = ControlGroup::at(path).kill();
+        let _ = cgroup.kill();
     }
+}
+
+/// Whether the service with this cgroup starts without anyone's request: at a boot or a login, on
+/// demand, or as another resource.
+pub fn runs_by_itself(cgroup: &str) -> bool {
+    let unit = cgroup.split('/').find_map(|it| it.strip_suffix(".service"));
+    let starts_it = |directory: &str, stem: &str| {
+        let (directory, name) = (Path::new(directory), format!("{stem}.service"));
+        let stem = stem.split('@').next().unwrap_or(stem);
+        let mut entries = directory
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.path());
+        ["socket", "timer"]
+            .iter()
+            .any(|kind| directory.join(format!("{stem}.{kind}")).exists())
+            || std::fs::read_to_string(directory.join(&name))
+                .is_ok_and(|it| it.contains("\nBusName="))
+            || entries.any(|it| {
+                it.to_string_lossy().ends_with(".target.wants") && it.join(&name).is_symlink()
+            })
+    };
+    let directories = [
+        SYSTEM_UNITS,
+        "/usr/lib/systemd/system",
+        "/run/systemd/generator.late",
+    ];
+    unit.is_some_and(|stem| {
+        cgroup.contains(SLICE_PREFIX)
+            || stem.starts_with("user@")
+            || directories.iter().any(|it| starts_it(it, stem))
+    })
 }

@@ -386,7 +386,7 @@ async fn jobs_complete_during_shutdown() {
     fixture.world.set(drop_in::TARGET, "active");
     fixture.world.add_job(drop_in::TARGET);
     for task in ["start", "stop"] {
-        drop_in::write(&fixture.agent_env, "web.service");
+        drop_in::write(&fixture.agent_env, &Parts::only("web.service"));
         assert_eq!(fixture.run("web", task).await.1, 0);
         assert_eq!(fixture.drop_in("web.service"), None);
     }
@@ -421,7 +421,7 @@ async fn urgent_stop_does_not_reload() {
     let Some(fixture) = Fixture::new().await else {
         return;
     };
-    drop_in::write(&fixture.agent_env, "web.service");
+    drop_in::write(&fixture.agent_env, &Parts::only("web.service"));
     let mut call = invocation("web", "stop");
     mark_urgent(&mut call);
     let outcome = run(&fixture.agent_env, &call, std::future::pending()).await;
@@ -479,18 +479,20 @@ async fn recorded_cgroup_is_killed_without_the_bus() {
     let Some(mut fixture) = Fixture::new().await else {
         return;
     };
-    let (cgroup, links) = (tempfile::tempdir().unwrap(), ".systole-cgroups");
-    let links = fixture.dir.path().join(links);
-    std::fs::create_dir(&links).unwrap();
-    std::os::unix::fs::symlink(cgroup.path(), links.join("never.service")).unwrap();
+    // A directory outside the hierarchy stands for the cgroup.
+    let cgroup = tempfile::Builder::new()
+        .suffix(".service")
+        .tempdir()
+        .unwrap();
+    std::fs::write(cgroup.path().join("cgroup.procs"), "").unwrap();
+    let mut parts = Parts::only("never.service");
+    parts.all[0].cgroup = Some(format!("{}{}", "../".repeat(8), cgroup.path().display()));
+    UnitFiles::new(&fixture.agent_env, "never.service").record(&parts);
     fixture.agent_env.bus = Some("unix:path=/nonexistent".into());
     let (status, _, reason) = fixture.run("never", KILL).await;
     assert_eq!(status, ExecStatus::TimedOut);
     assert!(reason.contains("last D-Bus error"), "{reason}");
     assert!(cgroup.path().join("cgroup.kill").exists());
-    // An empty property is not the root cgroup.
-    cgroup::record(&fixture.agent_env, "never.service", "");
-    assert!(!links.join("never.service").exists());
 }
 
 #[tokio::test]

@@ -1,0 +1,102 @@
+"""units DEBS [CASE...]: who may start a managed unit, and when its stop counts. Needs root."""
+
+import sys
+import time
+from pathlib import Path
+
+from ..support.namespaces import need, sh
+from .hosts import SHARED, Cluster, enter
+
+UNITS = {
+    "worker": "ExecStart=sleep infinity",
+    # Like the unit of a container, it only asks another daemon.
+    "controller": "Type=oneshot\nRemainAfterExit=yes\nExecStart=systemctl start worker\nExecStop=false",
+    "careless": "ExecStart=sleep infinity\nExecStop=false",
+    "forking": "ExecStart=sh -c 'sleep 86400 & exec sleep infinity'\nKillMode=process",
+    "app": "ExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target",
+}
+# Each stop holds one lock for 4 s.
+LOCKING_AGENT = """#!/bin/sh
+state=/run/locking-$OCF_RESOURCE_INSTANCE
+case $1 in
+start) touch $state ;;
+stop) flock /run/tool.lock sleep 4 && rm -f $state ;;
+monitor) [ -e $state ] || exit 7 ;;
+meta-data) echo '<resource-agent name="locking"><parameters/><actions/></resource-agent>' ;;
+esac
+"""
+
+
+def build(*resources, timeout=""):
+    """Returns a cluster without fencing whose first host runs these resources."""
+    for name, text in UNITS.items():
+        (SHARED / f"{name}.service").write_text(f"[Service]\n{text}\n")
+    (SHARED / "locking").write_text(LOCKING_AGENT)
+    cluster = Cluster("cp /mnt/*.service /etc/systemd/system; systemctl -q enable app; install -D /mnt/locking /usr/lib/ocf/resource.d/test/locking")
+    lines = [f"primitive r{n} {it} op monitor interval=5s {timeout}\nlocation l{n} r{n} 100: host1\n" for n, it in enumerate(resources)]
+    cluster.load("property stonith-enabled=false\n" + "".join(lines))
+    cluster.settle()
+    return cluster
+
+
+def active(cluster, unit):
+    return [it.name for it in cluster.hosts if it.is_on and it.succeeds(f"systemctl is-active {unit}")]
+
+
+def stops():
+    cluster = build("systemd:controller", "systemd:careless", "systemd:forking")
+    first = cluster.hosts[0]
+    first.run("crm -F node standby host1")
+    need("the moves", lambda: all(active(cluster, it) in (["host2"], ["host3"]) for it in ("careless", "forking")))
+    cluster.settle()
+    assert not first.succeeds("pgrep -f 'sleep [8]6400'")
+    for _ in range(2):
+        assert active(cluster, "worker") == ["host1"] and "reset-failed controller.service" in first.output("crm status")
+        first.run("crm resource cleanup r0", check=False)
+        cluster.settle()
+    first.run("systemctl stop worker; systemctl reset-failed controller; crm resource cleanup r0")
+    need("the recovery", lambda: active(cluster, "worker") in (["host2"], ["host3"]))
+    return cluster
+
+
+def queued_stops():
+    cluster = build(*["ocf:test:locking"] * 3, timeout="op stop timeout=7s")
+    cluster.any.run("crm -w node standby host1")
+    assert not cluster.any.succeeds("ls /run/locking-*") and "FAILED" not in cluster.any.output("crm status")
+    return cluster
+
+
+def permits():
+    cluster = build("systemd:app")
+    first, second, third = cluster.hosts
+    assert "systole release app.service" in second.output("systemctl start app; systemctl status app")
+    assert active(cluster, "app") == ["host1"]
+
+    # An unmanaged unit returns only where it ran.
+    first.run("crm -w resource unmanage r0")
+    need("the note", lambda: first.succeeds("grep -r unmanaged /etc/systemd/system/app.service.d"))
+    for host in second, first:
+        host.crash()
+        host.power_on()
+        cluster.await_online()
+    need("the unmanaged unit", lambda: active(cluster, "app") == ["host1"])
+    first.run("crm -w resource manage r0")
+
+    sh("ip link set host3 down")
+    time.sleep(7)
+    third.run("systole release app && systemctl start app && systemctl is-active app && systemctl stop app")
+    sh("ip link set host3 up")
+    cluster.await_online()
+    third.run("systole stop")
+    first.run("crm cluster remove host3")
+    third.run("systole release --all && systemctl start app && systemctl is-active app")
+    return cluster
+
+
+CASES = {it.__name__: it for it in (stops, queued_stops, permits)}
+
+if __name__ == "__main__":
+    enter(Path(sys.argv[1]).resolve())
+    for name in sys.argv[2:] or CASES:
+        print(f"== {name}")
+        CASES[name]().destroy()
