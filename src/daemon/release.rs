@@ -7,6 +7,7 @@ use clap::Args;
 use crate::agent_env::agent_environment;
 use crate::executor::agent::systemd::unit_gate::{self, ExclusiveUnits};
 use crate::guard;
+use crate::outcome::run_and_report;
 use crate::rpc::Paths;
 use crate::terms::CrmExit;
 
@@ -23,16 +24,9 @@ pub struct ReleaseArgs {
 
 /// Releases units on this host.
 pub fn release(args: &ReleaseArgs) -> ExitCode {
-    match release_units(args) {
-        Ok(text) => {
-            println!("{text}");
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            eprintln!("systole release: {error}");
-            ExitCode::from(CrmExit::ERROR.0.try_into().unwrap_or(1))
-        }
-    }
+    run_and_report("release", || {
+        release_units(args).map_err(|e| (CrmExit::ERROR, e.to_string()))
+    })
 }
 
 fn release_units(args: &ReleaseArgs) -> std::io::Result<String> {

@@ -239,7 +239,7 @@ fn host_settings_do_not_silence_addresses() {
         await_covered(stage, true);
 
         // A firewall reload brings back tables that the node no longer needs.
-        let is_absent = || run("nft list tables").is_empty();
+        let is_absent = || !run("nft list tables").lines().any(|it| saved.contains(it));
         stage
             .cluster
             .load("group both vip vip6 app\nprimitive app ocf:systole:Dummy\n")

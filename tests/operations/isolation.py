@@ -16,7 +16,7 @@ from .hosts import Cluster, enter
 
 ADDRESS, PORT = "192.0.2.100", 6379
 # Redis waits this long for each key that it saves, and saves when it stops.
-PREPARE = r"""printf 'bind *\nprotected-mode no\nrdb-key-save-delay 100000\n' >>/etc/redis/redis.conf
+PREPARE = r"""printf 'bind *\nprotected-mode no\nrdb-key-save-delay 200000\n' >>/etc/redis/redis.conf
 systemctl -q enable --now redis-server"""
 ADD = f"crm service add cache --unit redis-server --ip {ADDRESS}/24"
 PEERS = "{ 192.0.2.11, 192.0.2.12, 192.0.2.13 }"
@@ -80,7 +80,7 @@ def take_over(cluster, old):
 
 
 def long_save(rounds):
-    """The old copy saves for 15 s. Its node returns meanwhile in every second round."""
+    """The old copy saves for 30 s. Its node returns meanwhile in every second round."""
     cluster = build()
     for turn in range(int(rounds or 2)):
         old = await_isolation(cluster)
@@ -91,6 +91,13 @@ def long_save(rounds):
         assert old.succeeds("pidof redis-server"), "the successor has waited for the stop"
         if turn % 2:
             old.run(HEAL)
+            # Nothing waits for the old copy, also if its node is preferred.
+            cluster.await_online()
+            new.run(f"crm resource move cache {old.name}; sleep 3; crm resource clear cache; pkill -KILL redis-server; true")
+            need("the recovery", lambda: len(serving(cluster)) == 1 and ask(ADDRESS), 15)
+            new = serving(cluster)[0]
+            process = new.output("pidof redis-server")
+            assert old.succeeds("pidof redis-server")
         while old.succeeds("pidof redis-server"):
             assert not connects(old.address) and ask(ADDRESS)
         assert old.output(f"grep -ao round-{turn} /var/lib/redis/dump.rdb | wc -l").strip() == "150"
@@ -99,6 +106,7 @@ def long_save(rounds):
         cluster.settle()
         assert new.output("pidof redis-server") == process
         ask(ADDRESS, "FLUSHDB")
+        new.run("crm -w resource cleanup cache")
     return cluster
 
 

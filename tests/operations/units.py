@@ -11,8 +11,11 @@ UNITS = {
     "worker": "ExecStart=sleep infinity",
     # Like the unit of a container, it only asks another daemon.
     "controller": "Type=oneshot\nRemainAfterExit=yes\nExecStart=systemctl start worker\nExecStop=false",
-    "careless": "ExecStart=sleep infinity\nExecStop=false",
+    "careless": "ExecStart=perl -e sleep\nExecStop=false",
     "forking": "ExecStart=sh -c 'sleep 86400 & exec sleep infinity'\nKillMode=process",
+    "main": "ExecStart=perl -e sleep",
+    "companion": "ExecStart=perl -e sleep\nRestart=always\n[Unit]\nBindsTo=main.service\nAfter=main.service\n[Install]\nWantedBy=multi-user.target",
+    "exporter": "ExecStart=perl -e sleep\n[Unit]\nPartOf=main.service\n[Install]\nWantedBy=multi-user.target",
     "app": "ExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target",
 }
 # Each stop holds one lock for 4 s.
@@ -93,7 +96,26 @@ def permits():
     return cluster
 
 
-CASES = {it.__name__: it for it in (stops, queued_stops, permits)}
+def parts():
+    """The only copy of a daemon is adopted, although one of its parts runs everywhere."""
+    cluster = build()
+    last = cluster.hosts[-1]
+    for host in cluster.hosts:
+        host.run("systemctl -q enable companion exporter; systemctl start exporter")
+    process = last.run("systemctl start companion; systemctl show -p MainPID main")[1]
+    cluster.load("primitive main systemd:main op monitor interval=5s meta resource-stickiness=100")
+    need("one owner", lambda: active(cluster, "exporter") == ["host3"])
+    cluster.settle()
+    assert last.output("systemctl show -p MainPID main") == process
+    last.run("systemctl kill -s KILL companion; sleep 1")
+    need("systemd's restart of a part", lambda: active(cluster, "companion") == ["host3"], 10)
+    last.run("crm -w resource move main host1")
+    need("the parts", lambda: active(cluster, "companion") == active(cluster, "exporter") == ["host1"], 10)
+    assert "systole_companion" in cluster.any.output("systemctl show -p ControlGroup companion")
+    return cluster
+
+
+CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())

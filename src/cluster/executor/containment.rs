@@ -18,8 +18,6 @@ use crate::process::ControlGroup;
 
 /// Where logind describes its sessions.
 const SESSIONS: &str = "/run/systemd/sessions";
-/// Programs with which a script keeps a unit active while its service runs elsewhere.
-const IDLE_PROGRAMS: [&str; 5] = ["bash", "dash", "sh", "sleep", "tail"];
 
 /// The unit of times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: u64 = 100;
@@ -211,7 +209,7 @@ impl ProcessTable {
                 && (containers.is_empty() || !clients.iter().all(is_podman)),
             has_server: processes
                 .iter()
-                .any(|it| !IDLE_PROGRAMS.contains(&it.name.as_str())),
+                .any(|it| !systemd::is_idle_program(&it.name)),
             containers,
         }
     }

@@ -353,6 +353,8 @@ impl LocalResourceTracker {
                 )
             }
         };
+        let is_used = site.unit.as_ref().is_some_and(|it| it.has_outside_user);
+        let exposure = exposure.or(is_used.then_some(Exposure::OutsideCgroup));
         let ports = site
             .unit
             .iter()

@@ -98,6 +98,8 @@ pub struct Machine {
     suspended: BTreeMap<RscId, Mono>,
     /// The resources whose queues wait for the stops of other ones.
     awaited_stops: BTreeMap<RscId, Vec<RscId>>,
+    /// The resources that are stopping behind a gate which will not open for them.
+    cut_off: BTreeSet<RscId>,
     /// Loaded and saved by the driver.
     pub(super) journal: OperationJournal,
     /// Set by the driver.
@@ -137,6 +139,7 @@ impl Machine {
             is_isolated: false,
             suspended: BTreeMap::new(),
             awaited_stops: BTreeMap::new(),
+            cut_off: BTreeSet::new(),
             journal: OperationJournal::default(),
             inherited: InheritedResources::default(),
             tolerated_failures: Vec::new(),
@@ -166,6 +169,8 @@ impl Machine {
         for event in events {
             self.handle(now, event, effects);
         }
+        self.review_awaited_stops();
+        self.answer_for_cut_off(now, effects);
         self.queue_due_operations(now);
         self.start_ready_operations(now, effects);
         self.resources.settle();

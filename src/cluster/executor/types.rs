@@ -220,6 +220,8 @@ pub struct OrderedStop {
     /// The resources whose stops it waits for, if they have begun.
     pub(crate) after: Vec<RscId>,
     pub(crate) commands: Vec<OperationCommand>,
+    /// Whether the guard has confirmed that the gate stays closed until it has stopped.
+    pub(crate) is_final: bool,
 }
 
 /// An input to the executor.

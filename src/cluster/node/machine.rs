@@ -206,7 +206,7 @@ impl Machine {
             Event::LocalIsolation(isolation) => self.on_local_isolation(isolation),
             // Without a lease, the stop plan runs anyway.
             Event::CutOff(_) if self.uses_overlay => {}
-            Event::CutOff(resources) => self.stop_cut_off(&resources, effects),
+            Event::CutOff(resources) => self.stop_cut_off(&resources, true, effects),
             Event::TwoNodeRequest {
                 request,
                 overdue_ms,

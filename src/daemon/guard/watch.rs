@@ -68,7 +68,7 @@ pub(crate) struct GuardState {
     /// The resources whose recovery waits for a fence device, as reported by a connected daemon.
     awaiting_device: BTreeSet<RscId>,
     isolation: IsolationState,
-    /// When a new lease last followed an expired one.
+    /// When a new lease followed the one at whose end resources were cut off.
     lease_resumed_at: Mono,
     /// Whether a new guard takes over when the daemon signs off.
     pub(super) has_successor: bool,
@@ -207,7 +207,7 @@ impl GuardState {
             GuardMessage::Unrefused(from, to) => {
                 self.lapse
                     .take_if(|lapse| from <= lapse.heard.0 && self.heard.0 <= to);
-                if self.heard.0 <= to {
+                if self.heard.0 <= to && !self.is_lapse_final(now) {
                     self.isolation.on_unrefused_since(Mono(from));
                 }
             }
@@ -237,7 +237,9 @@ impl GuardState {
     /// Call this before the lease is extended to `until`.
     fn note_lapse(&mut self, now: Mono, until: Mono) {
         if self.lease_until != Mono(0) && self.lease_until <= now && self.lease_until < until {
-            self.lease_resumed_at = now;
+            if self.cut_off_count() == 0 {
+                self.lease_resumed_at = now;
+            }
             self.isolation.cut_off(self.heard, self.relying_on_gate());
         }
     }
@@ -256,6 +258,11 @@ impl GuardState {
         self.isolation.relied_on(|it| self.reliance(it))
     }
 
+    /// The proof that opens the gate again may follow the renewal, but not the report to the daemon.
+    fn is_lapse_final(&self, now: Mono) -> bool {
+        now >= self.lease_resumed_at.plus(SUSPENSION_MARGIN_MS)
+    }
+
     pub(super) fn cut_off_count(&self) -> usize {
         self.isolation.cut_off_resources().map_or(0, BTreeSet::len)
     }
@@ -272,8 +279,7 @@ impl GuardState {
         now: Mono,
         in_tables: Option<&BTreeSet<Endpoint>>,
     ) -> IsolationReport {
-        // The proof that opens the gate again may follow the renewal.
-        let is_final = now >= self.lease_resumed_at.plus(SUSPENSION_MARGIN_MS);
+        let is_final = self.is_lapse_final(now);
         let cut_off = self.isolation.cut_off_resources().filter(|_| is_final);
         let mut covered = in_tables
             .map(|it| self.isolation.covered(it))

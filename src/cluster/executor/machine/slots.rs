@@ -124,7 +124,6 @@ impl Machine {
         // A daemon that was frozen resumes with its old queue. If its lease has expired, the
         // resources it would start may already be running elsewhere.
         let has_lease = self.lease.is_none_or(|until| now.mono < until);
-        self.review_awaited_stops();
         let mut ready: Vec<(bool, u64, RscId)> = Vec::new();
         for (id, rsc) in &mut self.resources.awake {
             if rsc.running.is_none()

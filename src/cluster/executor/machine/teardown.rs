@@ -51,6 +51,7 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         for stop in stops {
+            self.cut_off.extend(stop.is_final.then(|| stop.rsc.clone()));
             self.awaited_stops.insert(stop.rsc, stop.after);
             for command in stop.commands {
                 self.tear_down(now, command, effects);
@@ -67,6 +68,35 @@ impl Machine {
             })
         };
         (self.awaited_stops).retain(|_, before| before.iter().any(is_stopping));
+        self.cut_off.retain(is_stopping);
+    }
+
+    /// Answers the commands that wait behind the stop of a resource that is cut off. The stop may take
+    /// an hour, during which the cluster would neither recover the successor nor choose another node.
+    pub(super) fn answer_for_cut_off(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        for id in self.cut_off.clone() {
+            while let Some(rsc) = self.resources.get_mut(&id).filter(|_| !self.is_isolated)
+                && let Some(op) = rsc.take_command_behind_stop()
+            {
+                let outcome = match op.command.op.task {
+                    Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),
+                    Verb::Stop => Outcome::done(0),
+                    _ => Outcome::failed(
+                        ExecStatus::Done,
+                        OcfExit::ERROR,
+                        "the run from before this node lost quorum is still stopping",
+                    ),
+                };
+                let execution = build_execution(
+                    &op.command,
+                    op.call_id,
+                    &outcome,
+                    Some(now.wall_s),
+                    Some((0, 0)),
+                );
+                self.report(op.command, execution, effects);
+            }
+        }
     }
 
     /// Handles a request from [`OperationCommand::teardown`]. A failed stop is not repeated.
@@ -100,6 +130,22 @@ impl Machine {
 }
 
 impl Resource {
+    /// Removes a coordinator's probe, start or stop that is queued behind a stop.
+    fn take_command_behind_stop(&mut self) -> Option<QueuedOp> {
+        let is_stop = |it: &QueuedOp| it.command.op.task == Verb::Stop;
+        let ahead = match self.running.as_ref().is_some_and(|it| is_stop(&it.op)) {
+            true => 0,
+            false => self.queue.iter().position(is_stop)? + 1,
+        };
+        let is_command = |QueuedOp { command, .. }: &QueuedOp| {
+            matches!(command.op.task, Verb::Monitor | Verb::Start | Verb::Stop)
+                && !command.recurring()
+                && !command.is_own()
+        };
+        let at = self.queue.iter().skip(ahead).position(is_command)?;
+        self.queue.remove(ahead + at)
+    }
+
     /// Lets an operation of the stop plan count as the coordinator's same command, so that the
     /// agent does not run twice. Returns false if there is none.
     pub(super) fn merge_into_teardown(&mut self, command: &OperationCommand) -> bool {

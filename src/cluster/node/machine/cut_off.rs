@@ -1,7 +1,7 @@
 //! Ends the resources that the gate has cut off, on a node that has a lease again.
 //!
-//! Their successors may be running, so they never serve again. The executor runs their probes after
-//! these stops, and the cluster therefore never finds them active twice.
+//! Their successors may be running, so they never serve again. A probe waits for the stop, or
+//! for the guard's word that the gate stays closed, so the cluster never finds them active twice.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +14,15 @@ impl Machine {
     pub(super) fn stop_isolated_resources(&self, effects: &mut Vec<Effect>) {
         let planner = &self.takeover.planner;
         let isolated = planner.local_resources_where(|it| it.isolation.ms().is_some());
-        self.stop_cut_off(&isolated.into_iter().collect(), effects);
+        self.stop_cut_off(&isolated.into_iter().collect(), false, effects);
     }
 
-    pub(super) fn stop_cut_off(&self, resources: &BTreeSet<RscId>, effects: &mut Vec<Effect>) {
+    pub(super) fn stop_cut_off(
+        &self,
+        resources: &BTreeSet<RscId>,
+        is_final: bool,
+        effects: &mut Vec<Effect>,
+    ) {
         let (plan, node) = (&self.takeover.planner.plan, &self.settings.name);
         let feature_set = self.cib.root().get("crm_feature_set").unwrap_or_default();
         let stop = |id: &RscId| {
@@ -30,6 +35,7 @@ impl Machine {
             };
             Some(OrderedStop {
                 rsc: id.clone(),
+                is_final,
                 after: self.takeover.local.keys().filter(waits).cloned().collect(),
                 commands: step.operations(id).map(command).collect(),
             })

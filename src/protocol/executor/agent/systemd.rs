@@ -36,7 +36,7 @@ use permit::UnitFiles;
 #[doc(hidden)]
 pub use permit::was_permitted;
 #[doc(hidden)]
-pub use site::{UnitSite, kill_cgroup, runs_by_itself, unit_site};
+pub use site::{UnitSite, is_idle_program, kill_cgroup, runs_by_itself, unit_site};
 pub use state_changes::UnitChanges;
 
 /// Internal action that kills a unit if the unit has not stopped by the stop deadline. No agent
@@ -344,7 +344,10 @@ impl UnitAction<'_> {
             .flatten();
         let mut ended = template.map(|it| format!("no instance of {it} runs"));
         let mut has_active = false;
-        for Part { name, .. } in parts.others().filter(|it| is_group && it.is_daemon) {
+        for Part { name, .. } in parts
+            .others()
+            .filter(|it| is_group && it.is_daemon && !it.is_triggered)
+        {
             let part = manager.unit(name).await?;
             // A monitor must not time out for a part that a package restarts.
             while self.call.task == Verb::Start && part.has_job().await? {
@@ -457,9 +460,16 @@ impl UnitAction<'_> {
             let (activity, state) = read_state(unit).await?;
             match activity {
                 UnitActivity::Active => {
-                    let is_simple = |it: &Parts| matches!(&it.all[..], [only] if only.is_daemon);
+                    let is_simple = |it: &Parts| {
+                        matches!(&it.all[..], [only] if only.is_daemon) && !it.has_outside_user
+                    };
                     if self.call.is_recurring()
                         && self.files().parts().is_some_and(|it| is_simple(&it))
+                        && !unit
+                            .dependents()
+                            .await
+                            .iter()
+                            .any(|it| it.ends_with(".service"))
                     {
                         return Ok(Outcome::done(0));
                     }
@@ -504,6 +514,10 @@ impl UnitAction<'_> {
         let parts = self.find_parts(manager).await?;
         if let Some(failure) = self.failed_stop(manager, &parts).await? {
             return Ok(Some(failure));
+        }
+        // Without its daemon, the parts are no copy of a service. The unit gate stops them.
+        if parts.all[0].is_daemon && !drop_in::exists(self.agent_env, self.unit) {
+            return Ok(None);
         }
         // A timer or a path serves nobody.
         for part in parts

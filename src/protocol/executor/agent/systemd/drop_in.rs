@@ -22,10 +22,12 @@ fn path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
     directory.join("50-pacemaker.conf")
 }
 
-fn text(Part { name, slice, .. }: &Part) -> String {
+/// The cluster notices and recovers only a failure of the resource's own unit.
+fn text(Part { name, slice, .. }: &Part, is_own: bool) -> String {
     let mut text = format!("[Unit]\nDescription=Cluster Controlled {name}\nBefore={TARGET}\n");
     if name.ends_with(".service") {
-        text.push_str("\n[Service]\nRestart=no\n");
+        text.push_str("\n[Service]\n");
+        text.extend(is_own.then_some("Restart=no\n"));
         text.extend(slice.iter().map(|it| format!("Slice={it}\n")));
     }
     text
@@ -33,10 +35,10 @@ fn text(Part { name, slice, .. }: &Part) -> String {
 
 /// Returns the units that get a drop-in, and its text.
 fn texts(parts: &Parts) -> impl Iterator<Item = (&str, String)> {
-    parts.all.iter().flat_map(|part| {
+    parts.all.iter().enumerate().flat_map(|(at, part)| {
         let slice = (part.slice.as_deref()).filter(|_| !part.slice_settings.is_empty());
         let slice = slice.map(|it| (it, format!("[Slice]\n{}", part.slice_settings)));
-        std::iter::once((part.name.as_str(), text(part))).chain(slice)
+        std::iter::once((part.name.as_str(), text(part, at == 0))).chain(slice)
     })
 }
 

@@ -1,5 +1,5 @@
-//! Finds the units that make up a resource: its own, those that are `PartOf` it, and the sockets,
-//! timers and paths that activate one of them.
+//! Finds the units that make up a resource: its own, those that are `PartOf` it or bound to it, and
+//! the sockets, timers and paths that activate one of them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -27,6 +27,8 @@ pub(super) struct Part {
     pub(super) cgroup: Option<String>,
     /// Whether it is a service that has work of its own, and does not only run a command once.
     pub(super) is_daemon: bool,
+    /// Whether a socket, timer or path starts it.
+    pub(super) is_triggered: bool,
 }
 
 impl Part {
@@ -53,6 +55,8 @@ pub(super) struct Parts {
     pub(super) ports: BTreeSet<u16>,
     /// Whether a stop runs a command, which may end something outside the units.
     pub(super) has_stop_command: bool,
+    /// Whether a running service stops with them, and is neither a part nor a resource.
+    pub(super) has_outside_user: bool,
 }
 
 impl Parts {
@@ -82,7 +86,7 @@ impl Parts {
         let mut parts = Self::only(unit);
         let mut known = BTreeSet::from([unit.to_owned()]);
         known.extend(optional(manager.unit(unit).await?.names().await)?);
-        let mut next = 0;
+        let (mut next, mut users) = (0, BTreeSet::new());
         while let Some(part) = parts.all.get(next).filter(|_| next < MAX_PARTS).cloned() {
             next += 1;
             if part.is_template() {
@@ -90,14 +94,27 @@ impl Parts {
             }
             let proxy = manager.unit(&part.name).await?;
             let mut related = optional(proxy.triggered_by().await)?;
+            parts.all[next - 1].is_triggered = !related.is_empty();
+            users.extend(proxy.dependents().await);
             match part.name.rsplit_once('.') {
                 Some((_, "service")) => parts.read_service(next - 1, &proxy).await?,
                 Some((stem, "socket")) if parts.read_socket(stem, &proxy).await? => {}
                 _ if part.is_trigger() => related.extend(optional(proxy.triggers().await)?),
                 _ => {}
             }
-            for member in optional(proxy.consists_of().await)? {
-                let owners = optional(manager.unit(&member).await?.part_of().await)?;
+            for member in [
+                optional(proxy.consists_of().await)?,
+                optional(proxy.bound_by().await)?,
+            ]
+            .concat()
+            {
+                let proxy = manager.unit(&member).await?;
+                let mut owners = [
+                    optional(proxy.part_of().await)?,
+                    optional(proxy.binds_to().await)?,
+                ]
+                .concat();
+                owners.retain(|it| !it.ends_with(".device") && !it.ends_with(".mount"));
                 // Another service shares it otherwise.
                 if owners
                     .iter()
@@ -117,6 +134,19 @@ impl Parts {
                     });
                 }
             }
+        }
+        users.retain(|it| it.ends_with(".service") && !known.contains(it) && !is_foreign(it));
+        // The instances of a socket's connections are covered through their template.
+        let templates = Vec::from_iter(
+            parts
+                .all
+                .iter()
+                .filter(|it| it.is_template())
+                .map(|it| it.name.replace(".service", "")),
+        );
+        users.retain(|user| !templates.iter().any(|it| user.starts_with(it)));
+        for user in users {
+            parts.has_outside_user |= manager.unit(&user).await?.active_state().await? == "active";
         }
         Ok(parts)
     }
@@ -169,8 +199,12 @@ impl Parts {
         }));
         let accepts = optional(socket.accept().await)?;
         if accepts {
-            let name = format!("{}@.service", stem.split('@').next().unwrap_or(stem));
-            let slice = own_slice("system.slice", &name);
+            let stem = stem.split('@').next().unwrap_or(stem);
+            let name = format!("{stem}@.service");
+            let slice = own_slice(
+                &format!("system-{}.slice", stem.replace('-', r"\x2d")),
+                &name,
+            );
             self.all.push(Part {
                 name,
                 slice,

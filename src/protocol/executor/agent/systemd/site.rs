@@ -19,6 +19,8 @@ pub struct UnitSite {
     pub ports: BTreeSet<u16>,
     /// Whether a restart of a part leaves it in these cgroups.
     pub is_stable: bool,
+    /// Whether a service that the gate does not cover uses it on this node.
+    pub has_outside_user: bool,
     /// Whether the unit is a socket, timer or path, whose service need not run.
     pub is_on_demand: bool,
     /// Whether it is a daemon whose stop runs no command.
@@ -52,6 +54,7 @@ pub fn unit_site(agent_env: &AgentEnvironment, unit: &str) -> Option<UnitSite> {
     Some(UnitSite {
         cgroups: parts.cgroups(),
         is_stable: services.all(|it| it.slice.as_deref().is_some_and(has_slice)),
+        has_outside_user: parts.has_outside_user,
         is_on_demand: own.is_trigger(),
         is_plain: own.is_daemon && !parts.has_stop_command,
         ports: parts.ports,
@@ -67,6 +70,11 @@ pub fn kill_cgroup(agent_env: &AgentEnvironment, agent: &AgentName) {
         // The action `kill` reports what is left.
         let _ = cgroup.kill();
     }
+}
+
+/// Whether a script can keep a unit active with this program while its service runs elsewhere.
+pub fn is_idle_program(name: &str) -> bool {
+    ["bash", "dash", "sh", "sleep", "tail"].contains(&name)
 }
 
 /// Whether the service with this cgroup starts without anyone's request: at a boot or a login, on

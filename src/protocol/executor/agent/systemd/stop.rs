@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::bus::{self, ManagerProxy, UnitProxy, optional};
 use super::parts::{Part, Parts};
-use super::{UnitAction, UnitActivity, is_inactive, load_error, read_state};
+use super::{UnitAction, UnitActivity, is_idle_program, is_inactive, load_error, read_state};
 use crate::clock::Mono;
 use crate::executor::types::Outcome;
 use crate::process::ControlGroup;
@@ -138,15 +138,16 @@ fn controls_others(part: &Part) -> bool {
         ..Parts::default()
     };
     let cgroups = alone.cgroups();
-    let pids = Vec::from_iter(cgroups.iter().flat_map(ControlGroup::all_pids));
-    let is_client = |pid: &i32| {
-        let name = std::fs::read_to_string(format!("/proc/{pid}/comm"));
-        name.is_ok_and(|it| ControlGroup::is_delegating_client(it.trim_end()))
-    };
-    let verdict = cgroups.iter().find_map(ControlGroup::verdict);
-    !verdict.unwrap_or(part.is_daemon)
-        || !part.is_daemon && pids.is_empty()
-        || pids.iter().any(is_client)
+    let pids = cgroups.iter().flat_map(ControlGroup::all_pids);
+    let names =
+        Vec::from_iter(pids.flat_map(|pid| std::fs::read_to_string(format!("/proc/{pid}/comm"))));
+    // Any new process on the host can cause a doubt, so that alone must not get the node fenced.
+    let is_doubted = cgroups.iter().find_map(ControlGroup::verdict) == Some(false);
+    let has_server = names.iter().any(|it| !is_idle_program(it.trim_end()));
+    (is_doubted || !part.is_daemon) && !has_server
+        || names
+            .iter()
+            .any(|it| ControlGroup::is_delegating_client(it.trim_end()))
 }
 
 /// Waits until these units are inactive, and stops those that nothing is stopping.

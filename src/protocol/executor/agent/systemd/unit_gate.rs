@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::bus::{ManagerProxy, optional};
 use super::parts::{Parts, instance_template};
 use super::permit::{self, UnitFiles};
-use super::{AgentEnvironment, drop_in, is_valid_name, start_enabled, unit_name};
+use super::{AgentEnvironment, drop_in, is_inactive, is_valid_name, start_enabled, unit_name};
 
 /// Where systemd reads the administrator's units.
 pub const SYSTEM_UNITS: &str = "/etc/systemd/system";
@@ -90,6 +90,9 @@ pub async fn set_gated(
         let files = UnitFiles::new(agent_env, gate.unit);
         if !units.unmanaged.contains(gate.unit) {
             files.end_by_hand();
+            gate.stop_orphaned_parts(&manager, &files)
+                .await
+                .map_err(io::Error::other)?;
         } else if gate.is_starting && !files.is_known() {
             is_complete = false;
         } else {
@@ -117,6 +120,23 @@ struct Gate<'a> {
 }
 
 impl<'a> Gate<'a> {
+    /// Stops the parts that were started before the gate, on a node where their daemon does not run.
+    async fn stop_orphaned_parts(
+        &self,
+        manager: &ManagerProxy<'static>,
+        files: &UnitFiles<'_>,
+    ) -> zbus::Result<()> {
+        for part in self.parts.others().filter(|_| self.parts.all[0].is_daemon) {
+            if !is_inactive(&manager.unit(&part.name).await?).await?
+                && is_inactive(&manager.unit(self.unit).await?).await?
+                && !files.permit().exists()
+            {
+                optional(manager.stop_unit(&part.name, "replace").await.map(drop))?;
+            }
+        }
+        Ok(())
+    }
+
     async fn read(
         agent_env: &AgentEnvironment,
         manager: &ManagerProxy<'static>,
