@@ -725,6 +725,11 @@ impl Machine {
         if !running.dropped && self.inherited.finish(&mut running.op, &outcome) {
             return rsc.queue.push_front(running.op);
         }
+        if self.cut_off.contains(&id) && running.op.command.op.task == Verb::Stop {
+            // With its own, older ID, a start that has been refused meanwhile would count as the last action.
+            running.op.call_id = self.next_call;
+            self.next_call += 1;
+        }
         let QueuedOp {
             command,
             call_id,
