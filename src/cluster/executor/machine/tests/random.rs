@@ -165,8 +165,8 @@ proptest! {
             latest_pending: BTreeMap::new(),
         };
         steps.iter().for_each(|step| world.apply(step));
-        // Once every pending entry is acknowledged and every agent has exited, the executor is
-        // idle.
+        // Once every pending entry is acknowledged, every agent has exited and every delayed start
+        // has had its turn, the executor is idle.
         for _ in 0..200 {
             if !world.pending.is_empty() {
                 world.apply(&Step::Written);
@@ -176,6 +176,9 @@ proptest! {
             }
             let agent = "ocf:heartbeat:Dummy".parse().expect("agent");
             world.event(Event::Metadata(agent, None));
+            if world.pending.is_empty() && world.running.is_empty() && world.harness.machine.busy() {
+                world.apply(&Step::Wait(1_000));
+            }
         }
         prop_assert!(!world.harness.machine.busy());
     }
