@@ -16,6 +16,9 @@ use crate::server::{self, Server};
 use crate::state::{self, Marker, Phase, Runtime};
 use crate::{Context, Result, account, cluster, creation, primary, promotion, rebuild, standby};
 
+/// How long a primary's shutdown may take apart from its checkpoint, without which unlogged tables are lost.
+const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(22);
+
 pub(crate) fn run(action: &str, env: &Env) -> std::result::Result<OcfExit, OcfError> {
     let (id, paths) = (ocf::resource(env), Paths::new(env));
     let limit = ocf::action_timeout(env)
@@ -141,7 +144,10 @@ fn stop_server((paths, params): (&Paths, Option<Params>), limit: Duration) -> Re
         .map(|it| Server::new(it, None));
     // A monitor has noted the run already, unless the promotion was interrupted.
     drop(server.map(|it| clean_stop::note_run(&it?)));
-    server::stop(paths, limit)
+    match is_primary {
+        true => server::stop_within(paths, limit.min(SHUTDOWN_PATIENCE), limit),
+        false => server::stop(paths, limit),
+    }
 }
 
 fn stop(id: &str, (paths, params): (&Paths, Option<Params>), limit: Duration) -> Result<()> {

@@ -28,7 +28,7 @@ fn last_start_s(paths: &Paths) -> Option<i64> {
     file.ok().map(|it| it.mtime())
 }
 
-/// Notes the run of the promoted server, so that its clean stop is recognized whoever causes it.
+/// Notes the run of the promoted server, so that a clean stop by hand is recognized too.
 pub(crate) fn note_run(server: &Server) -> Result<()> {
     let paths = &server.params.paths;
     let Some((marker, started_s)) = Marker::load(paths)?.zip(last_start_s(paths)) else {

@@ -75,7 +75,7 @@ pub(crate) const METADATA: OcfMetadata = OcfMetadata {
         ("start", r#"timeout="60s""#),
         ("stop", r#"timeout="30s""#),
         ("promote", r#"timeout="300s""#),
-        ("demote", r#"timeout="30s""#),
+        ("demote", r#"timeout="600s""#),
         ("notify", r#"timeout="30s""#),
         ("monitor", r#"timeout="60s" interval="2s" role="Promoted""#),
         ("monitor", r#"timeout="60s" interval="3s" role="Unpromoted""#),

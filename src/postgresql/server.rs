@@ -390,6 +390,22 @@ fn waits_for_disk(pid: Pid) -> bool {
     fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(|it| it.contains("\nState:\tD"))
 }
 
+/// Returns a number that grows while a shutdown checkpoint works: each write or flush blocks it anew.
+fn checkpoint_progress(paths: &Paths) -> Option<u64> {
+    let read = |pid: Pid, file| fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
+    let is_checkpointer = |pid: &Pid| {
+        read(*pid, "cmdline").is_some_and(|it| it.contains("checkpointer performing shutdown"))
+    };
+    let status = read(
+        processes(paths).into_iter().find(is_checkpointer)?,
+        "status",
+    )?;
+    let switches = status.lines().filter(|it| it.contains("ctxt_switches:"));
+    switches
+        .map(|it| it.split_whitespace().next_back()?.parse::<u64>().ok())
+        .sum()
+}
+
 fn processes(paths: &Paths) -> Vec<Pid> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let names = entries.filter_map(|it| it.file_name().into_string().ok());
@@ -406,23 +422,39 @@ pub(crate) fn reload(paths: &Paths) -> Result<()> {
 
 /// Stops the server cleanly if that takes less than `limit`, and otherwise by force, which loses no commit.
 pub(crate) fn stop(paths: &Paths, limit: Duration) -> Result<()> {
+    stop_within(paths, limit, limit)
+}
+
+/// Like [`stop`], but a shutdown checkpoint may take until `checkpoint_limit` while it makes progress.
+pub(crate) fn stop_within(
+    paths: &Paths,
+    limit: Duration,
+    checkpoint_limit: Duration,
+) -> Result<()> {
+    let began = Mono::now();
     if let Some(pid) = orphaned_postmaster(paths) {
         let _ = kill_process(pid, Signal::QUIT);
         let has_ended = || orphaned_postmaster(paths).is_none().then_some(());
         poll(Duration::from_secs(6), has_ended).ok_or("PostgreSQL does not end")?;
     }
-    for (signal, limit) in [(Signal::INT, limit), (Signal::QUIT, Duration::from_secs(2))] {
-        if let Some(pid) = postmaster(paths) {
-            // It may have exited meanwhile.
-            let _ = kill_process(pid, signal);
-            let has_ended = || postmaster(paths).is_none().then_some(());
-            // A server that hangs does not even begin its shutdown. A slow disk only delays it.
-            let has_begun =
-                || has_ended().or((is_stopping(paths) || waits_for_disk(pid)).then_some(()));
-            if poll(limit.min(Duration::from_secs(2)), has_begun).is_some() {
-                poll(limit, has_ended);
-            }
+    let has_ended = || postmaster(paths).is_none().then_some(());
+    if let Some(pid) = postmaster(paths) {
+        // It may have exited meanwhile.
+        let _ = kill_process(pid, Signal::INT);
+        // A server that hangs does not even begin its shutdown. A slow disk only delays it.
+        let has_begun =
+            || has_ended().or((is_stopping(paths) || waits_for_disk(pid)).then_some(()));
+        let mut is_waiting = poll(limit.min(Duration::from_secs(2)), has_begun).is_some();
+        let (mut left, mut progress) = (limit, None);
+        while is_waiting && poll(left.min(limit), has_ended).is_none() {
+            left = checkpoint_limit.saturating_sub(Duration::from_millis(Mono::now().since(began)));
+            let before = std::mem::replace(&mut progress, checkpoint_progress(paths));
+            is_waiting = !left.is_zero() && progress.is_some() && progress != before;
         }
+    }
+    if let Some(pid) = postmaster(paths) {
+        let _ = kill_process(pid, Signal::QUIT);
+        poll(Duration::from_secs(2), has_ended);
     }
     let kill_all = || {
         let left = processes(paths);

@@ -346,6 +346,15 @@ def restarts(_):
     need("all replicas", database.is_whole)
     assert database.primary is first and sql(first, "select count(*) from staged") == "1000"
 
+    # And if the shutdown checkpoint takes over 30 s, because each write is slow.
+    sql(first, "create unlogged table bulky as select repeat('x', 1000) from generate_series(1, 20000)")
+    first.run("setsid -f strace -o /dev/null -e pwrite64 -e inject=pwrite64:delay_enter=18000 -p $(pgrep -f '[c]heckpointer') 2>/dev/null >&2; sleep 1")
+    began = time.monotonic()
+    first.run("crm resource restart db")
+    assert time.monotonic() - began > 30
+    need("all replicas", database.is_whole)
+    assert database.primary is first and sql(first, "select count(*) from bulky") == "20000"
+
     # The restart outlasts a dependent's slow stop.
     for host in database.hosts:
         host.run(r"printf '[Service]\nExecStart=sleep infinity\nExecStop=sleep 35\n' >/etc/systemd/system/app.service")

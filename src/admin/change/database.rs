@@ -53,7 +53,7 @@ impl NewDatabase {
         );
         let mut text = format!(
             "primitive {server} ocf:systole:postgresql params password=lrm://{params} \
-             op start timeout=60s op stop timeout=30s op promote timeout=300s op demote timeout=30s op notify timeout=30s \
+             op start timeout=60s op stop timeout=30s op promote timeout=300s op demote timeout=600s op notify timeout=30s \
              op monitor interval=2s timeout=60s role=Promoted op monitor interval=3s timeout=60s role=Unpromoted\n\
              clone {name} {server} meta promotable=true notify=true failure-timeout=15s stop-grace=2s\n"
         );
