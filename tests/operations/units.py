@@ -12,6 +12,7 @@ UNITS = {
     # Like the unit of a container, it only asks another daemon.
     "controller": "Type=oneshot\nRemainAfterExit=yes\nExecStart=systemctl start worker\nExecStop=false",
     "careless": "ExecStart=perl -e sleep\nExecStop=false",
+    "launcher": "Type=oneshot\nRemainAfterExit=yes\nExecStart=setsid -f perl -e 'sleep 7777'\nExecStop=pkill -f 'sleep [7]777'",
     "forking": "ExecStart=sh -c 'sleep 86400 & exec sleep infinity'\nKillMode=process",
     "main": "ExecStart=perl -e sleep",
     "companion": "ExecStart=perl -e sleep\nRestart=always\n[Unit]\nBindsTo=main.service\nAfter=main.service\n[Install]\nWantedBy=multi-user.target",
@@ -47,10 +48,11 @@ def active(cluster, unit):
 
 
 def stops():
-    cluster = build("systemd:controller", "systemd:careless", "systemd:forking")
+    cluster = build("systemd:controller", "systemd:careless", "systemd:forking", "systemd:launcher")
     first = cluster.hosts[0]
-    first.run("crm -F node standby host1")
-    need("the moves", lambda: all(active(cluster, it) in (["host2"], ["host3"]) for it in ("careless", "forking")))
+    assert "no effect" in first.run("crm resource meta r0 set stop-grace 2s", check=False)[1]
+    first.run("pkill -f 'sleep [7]777'; crm -F node standby host1")
+    need("the moves", lambda: all(active(cluster, it) in (["host2"], ["host3"]) for it in ("careless", "forking", "launcher")))
     cluster.settle()
     assert not first.succeeds("pgrep -f 'sleep [8]6400'")
     for _ in range(2):

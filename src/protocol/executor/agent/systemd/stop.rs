@@ -64,19 +64,22 @@ impl UnitAction<'_> {
             return Ok(Outcome::done(0));
         };
         await_dependents(manager, stopping.dependents.clone()).await?;
+        let mut failure = None;
         for name in &stopping.controllers {
             if manager.unit(name).await?.has_failed_to_stop().await? {
+                // Only later probes need the file.
                 let _ = self.files().touch(self.files().failed_stop());
+                failure = Some(failed_stop_outcome(name));
             }
         }
         if !self.is_clone() {
             let limit = Duration::from_millis(self.deadline.since(Mono::now()));
             end_leftovers(&stopping.parts.cgroups(), limit.saturating_sub(KILL_MARGIN)).await;
         }
-        Ok(self
-            .failed_stop(manager, &stopping.parts)
-            .await?
-            .unwrap_or(Outcome::done(0)))
+        if failure.is_none() {
+            failure = self.failed_stop(manager, &stopping.parts).await?;
+        }
+        Ok(failure.unwrap_or(Outcome::done(0)))
     }
 
     async fn survey(
@@ -115,20 +118,20 @@ impl UnitAction<'_> {
             .filter(|it| marker.exists() && !it.is_template())
         {
             if read_state(&manager.unit(name).await?).await?.1 == "failed" {
-                let reason = format!(
-                    "the stop command of {name} has failed, so its service may still run: end it, then run \
-                     `systemctl reset-failed {name}` and `crm resource cleanup`"
-                );
-                return Ok(Some(Outcome::failed(
-                    ExecStatus::Error,
-                    OcfExit::ERROR,
-                    reason,
-                )));
+                return Ok(Some(failed_stop_outcome(name)));
             }
         }
         let _ = std::fs::remove_file(marker);
         Ok(None)
     }
+}
+
+fn failed_stop_outcome(name: &str) -> Outcome {
+    let reason = format!(
+        "the stop command of {name} has failed, so its service may still run: end it, then run \
+         `systemctl reset-failed {name}` and `crm resource cleanup`"
+    );
+    Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
 }
 
 /// Whether the end of a service's own processes says nothing about what it has started.
@@ -142,9 +145,10 @@ fn controls_others(part: &Part) -> bool {
     let names =
         Vec::from_iter(pids.flat_map(|pid| std::fs::read_to_string(format!("/proc/{pid}/comm"))));
     // Any new process on the host can cause a doubt, so that alone must not get the node fenced.
-    let is_doubted = cgroups.iter().find_map(ControlGroup::verdict) == Some(false);
+    // A server that a command has left in the cgroup may have died since.
+    let held_service = cgroups.iter().find_map(ControlGroup::verdict);
     let has_server = names.iter().any(|it| !is_idle_program(it.trim_end()));
-    (is_doubted || !part.is_daemon) && !has_server
+    !held_service.unwrap_or(part.is_daemon) && !has_server
         || names
             .iter()
             .any(|it| ControlGroup::is_delegating_client(it.trim_end()))
