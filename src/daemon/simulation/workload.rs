@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::scenario::{Profile, Scenario};
+use crate::{cib::Cib, node::loss_timeout_ms};
 
 /// The name of the remote node and of its connection resource.
 pub(super) const REMOTE_NODE: &str = "r1";
@@ -213,13 +214,16 @@ impl Workload {
             format!(r#"<nvpair id="o-{name}" name="{name}" value="{value}"/>"#)
         };
         let address_lease = (self.address_lease_ms).map(|ms| ("address-lease", format!("{ms}ms")));
+        // Setting it ends the short lease of independent addresses.
+        let default_ms = loss_timeout_ms(&Cib::empty(), &super::node::LEASE_TIMING);
+        let loss_timeout = (self.loss_timeout_ms != default_ms)
+            .then(|| ("node-loss-timeout", format!("{}ms", self.loss_timeout_ms)));
         let has_watchdog = self.fencing == Fencing::Watchdog;
         let options = [
             ("stonith-enabled", scenario.fencing.to_string()),
             ("no-quorum-policy", self.no_quorum_policy.into()),
             // A large cluster would have a hundred thousand probes.
             ("enable-startup-probes", (scenario.more == 0).to_string()),
-            ("node-loss-timeout", format!("{}ms", self.loss_timeout_ms)),
             (
                 "stonith-watchdog-timeout",
                 if has_watchdog { "10s" } else { "0" }.into(),
@@ -253,6 +257,7 @@ impl Workload {
             </configuration><status/></cib>"#,
             options
                 .into_iter()
+                .chain(loss_timeout)
                 .chain(address_lease)
                 .map(option)
                 .collect::<String>(),

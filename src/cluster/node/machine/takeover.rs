@@ -120,6 +120,7 @@ impl Machine {
         // The gate is set up only for a plan that has a short lease.
         let is_wanted = address_lease_ms(self.options.as_cib(), &timing).is_some()
             || !self.options.fencing_enabled()
+                && options::value(self.options.as_cib(), "node-loss-timeout").is_none()
                 && timing.run_lease_ms(configured_ms) > timing.lease_ms;
         let protection = NodeProtection {
             has_device: self.lease.has_fence_protection || is_two_node,

@@ -517,7 +517,8 @@ pub const OPTIONS: &[ClusterOption] = &[
         "",
         Systole,
         "How long a node may be unresponsive before it is fenced or stops its resources; 5s if \
-         unset, 200ms with the fast timing profile",
+         unset, 200ms with the fast timing profile. If set, it applies to independent IP addresses \
+         too, unless address-lease is set",
     )),
     without_default(option(
         "address-lease",
