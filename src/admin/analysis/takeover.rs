@@ -101,9 +101,7 @@ pub fn takeover_delays(
             (Some("nothing"), _) => TakeoverDelay::Confirmation,
             (Some("lease" | "watchdog"), Some(it)) => match it.on_loss {
                 LeaseExpiryAction::Keep => TakeoverDelay::Confirmation,
-                LeaseExpiryAction::Stop
-                    if it.backstop == crate::coordinator::ownership::Backstop::Nothing =>
-                {
+                LeaseExpiryAction::Stop | LeaseExpiryAction::Demote if owner.may_outlast(it) => {
                     TakeoverDelay::Confirmation
                 }
                 // The entry of a failed stop does not expire with its budget.

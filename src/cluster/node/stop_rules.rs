@@ -102,6 +102,8 @@ pub(super) struct StopRule {
     awaits_device: bool,
     /// Whether it is state of the kernel or of another daemon, which no kill ends.
     is_unkillable: bool,
+    /// Whether it is promotable by an agent that is not bundled, so that its role need not be a process.
+    has_foreign_role: bool,
     /// Whether recovery waits for its stop, so that the gate would shorten the wait.
     gains_from_gate: bool,
     /// Whether it has shared storage or is unkillable, or starts after something like that, such as a mount.
@@ -300,18 +302,26 @@ impl StopRules {
             true => ADDRESS_REMOVAL_MS.1 * addresses as u64,
             false => 0,
         };
-        // What has left its cgroup may survive the kill. Being only a doubt, that blocks nothing.
-        let may_escape = rule.containment == Containment::IfObserved
-            && !is_contained
-            && self.protection.reset == HostReset::Sysrq;
-        let needs_reset = (rule.is_unkillable || may_escape)
-            && rule.on_loss == LeaseExpiryAction::Stop
-            && !rule.awaits_device;
+        // What has left its cgroup may survive the kill. Being only a doubt, that blocks nothing
+        // but a second promotion.
+        let may_escape = rule.containment == Containment::IfObserved && !is_contained;
+        let may_stay_promoted = may_escape && rule.has_foreign_role;
+        let needs_reset = !rule.awaits_device
+            && match rule.on_loss {
+                LeaseExpiryAction::Stop => {
+                    rule.is_unkillable
+                        || may_stay_promoted
+                        || may_escape && self.protection.reset == HostReset::Sysrq
+                }
+                LeaseExpiryAction::Demote => may_stay_promoted,
+                LeaseExpiryAction::Keep | LeaseExpiryAction::Ignore => false,
+            };
         let (backstop, done_by_ms) = match self.protection.reset {
             _ if !needs_reset => (Backstop::Kill, done_by_ms),
             // The watchdog gets no keepalive while the resource may run without a lease.
             HostReset::Watchdog(ms) => (Backstop::Kill, done_by_ms.max(ms)),
             HostReset::Sysrq if !self.protection.is_quorum_ending => (Backstop::Reset, done_by_ms),
+            HostReset::Impossible if may_stay_promoted => (Backstop::KillUnpromoted, done_by_ms),
             HostReset::Sysrq | HostReset::Impossible => (Backstop::Nothing, done_by_ms),
         };
         ExpiryCommitment {
@@ -464,6 +474,7 @@ fn build_rule(
         removals: 1 + listed.unwrap_or(0) / LISTED_PER_REMOVAL,
         awaits_device: protection.has_device && awaits_fencing && rsc.needs_fencing(),
         is_unkillable,
+        has_foreign_role: rsc.flags.promotable && rsc.agent.provider.as_deref() != Some("systole"),
         gains_from_gate: on_loss == LeaseExpiryAction::Stop
             && !(awaits_fencing || protection.has_device || protection.is_quorum_ending),
         // An invalid value must not shorten the wait.

@@ -150,7 +150,13 @@ impl World {
                 _ => format!("{id}-{}", char::from(b'a' + at)),
             };
             let services = (0..size).map(|at| generate_service(rng, member(at), limits));
-            let services = services.collect();
+            let mut services: Vec<Service> = services.collect();
+            // These hosts cannot reset themselves, so only a device or a kill proves a demotion.
+            if shape == Shape::Promotable && device == Device::None {
+                services
+                    .iter_mut()
+                    .for_each(|it| it.launcher = Launcher::Agent);
+            }
             Resource {
                 id,
                 shape,

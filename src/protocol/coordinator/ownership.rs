@@ -59,17 +59,20 @@ pub enum Backstop {
     /// The guard kills its processes.
     #[default]
     Kill,
+    /// The guard kills the processes that it knows, but the promoted role may outlast them.
+    KillUnpromoted,
     /// Nothing can, so the end of the stop budget proves nothing.
     Nothing,
 }
 
 impl Backstop {
-    const ALL: [Self; 3] = [Self::Reset, Self::Kill, Self::Nothing];
+    const ALL: [Self; 4] = [Self::Reset, Self::Kill, Self::KillUnpromoted, Self::Nothing];
 
     fn as_str(self) -> &'static str {
         match self {
             Self::Reset => "reset",
             Self::Kill => "",
+            Self::KillUnpromoted => "unpromoted",
             Self::Nothing => "none",
         }
     }
@@ -283,11 +286,20 @@ impl<'a> OwnershipEntry<'a> {
         !self.attribute("short-lease-ms").is_empty()
     }
 
+    /// Whether the resource may still serve when the wait of its commitment has passed.
+    pub fn may_outlast(self, commitment: ExpiryCommitment) -> bool {
+        match commitment.backstop {
+            Backstop::Reset | Backstop::Kill => false,
+            Backstop::KillUnpromoted => self.is_promoted() && commitment.isolation.ms().is_none(),
+            Backstop::Nothing => true,
+        }
+    }
+
     /// Returns the commitment if it has yet to be fulfilled and the cluster can rely on it.
     pub fn pending_commitment(self) -> Option<ExpiryCommitment> {
         self.commitment().filter(|it| match it.on_loss {
-            LeaseExpiryAction::Stop => !self.stop_failed() && it.backstop != Backstop::Nothing,
-            LeaseExpiryAction::Demote => self.is_promoted(),
+            LeaseExpiryAction::Stop => !self.stop_failed() && !self.may_outlast(*it),
+            LeaseExpiryAction::Demote => self.is_promoted() && !self.may_outlast(*it),
             LeaseExpiryAction::Keep | LeaseExpiryAction::Ignore => false,
         })
     }

@@ -17,7 +17,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             (Unfenced, Cut, HungStop, H2) (Unfenced, Cut, FailedStop, H2)
             (Unfenced, Cut, Group, H2) (Unfenced, Cut, Primary, H2)
             (Unfenced, Cut, Outside, H2) (Unfenced, Cut, OutsideGroup, H2)
-            (Unfenced, Cut, OutsidePrimary, H2) (Unfenced, Cut, SlowStop, H1)
+            (Unfenced, Cut, SlowStop, H1)
             (Unfenced, Deaf, SlowStop, H2) (Unfenced, Mute, SlowStop, H2)
             (Unfenced, Freeze, SlowStop, H2) (Unfenced, Freeze, HungStop, H2)
             (Unfenced, Freeze, Group, H2) (Unfenced, Freeze, Primary, H2)
@@ -54,6 +54,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             (Unfenced, SlowStop, &[H4]) (Unfenced, Primary, &[H4]) (Unfenced, SlowStop, &[H2])
             (Unfenced, SlowStop, &[H2, H4]) (Power, SlowStop, &[H4]) (Power, SlowStop, &[H2]);
         blocked: ();
+        unproven_demotion: ();
         expired_option: ();
         demote_policy: ();
         queries: (Two, H1) (Two, H2) (Three, H2);
@@ -207,6 +208,22 @@ fn blocked() {
     c.inject(Cut, H2);
     break_action(H2, "monitor", "error");
     c.judge(30);
+}
+
+/// A primary can be neither demoted nor killed, and its host cannot reset itself.
+fn unproven_demotion() {
+    let mut c = Cluster::new(Unfenced, Three);
+    c.add_primary(H2, "outside=1 op demote timeout=3s op stop timeout=3s");
+    c.begin(&[H2]);
+    c.run(
+        H2,
+        "echo hung | tee /mnt/host2/db.demote >/mnt/host2/db.stop",
+    );
+    c.inject(Cut, H2);
+    c.judge(25);
+    c.inject(Crash, H2);
+    c.crm("-F node clearstate host2");
+    c.judge(4);
 }
 
 /// An option's rule has expired, so it must not prevent a failover.
