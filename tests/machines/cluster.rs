@@ -15,8 +15,7 @@ pub(crate) const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
 /// The virtual IP used in the guide.
 pub(crate) const ADDRESS: &str = "192.0.2.100";
 
-/// The stop timeout of the database. Without fencing, the database is recovered only this long
-/// after the lost node's lease has expired.
+/// The stop timeout of the database. Its recovery waits this long unless the gate covers it.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(100);
 
 pub(crate) struct Cluster {

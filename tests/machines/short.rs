@@ -9,6 +9,10 @@ pub(crate) const TESTS: &[Test] = &[
         "a_systemd_unit_and_its_address_fail_over_after_a_power_cut",
         power_cut,
     ),
+    (
+        "a_unit_is_cut_off_and_taken_over_before_its_stop_timeout",
+        cut_off,
+    ),
     ("a_machine_that_runs_a_unit_reboots", reboot),
     ("a_package_upgrade_restarts_no_resource", upgrade),
     ("package_removal_keeps_data_and_purge_deletes_it", remove),
@@ -58,6 +62,38 @@ fn power_cut(cluster: &Cluster) {
     let host = cluster.host_of("db", other);
     answers(cluster, &host);
     cluster.power("boot", &[&lost]);
+    cluster.settle();
+}
+
+/// Only the kernel is left to silence the database, which its clients can still reach.
+fn cut_off(cluster: &Cluster) {
+    database(cluster);
+    let lost = cluster.host_of("db", HOSTS[0]);
+    let other = HOSTS.iter().find(|host| **host != lost).unwrap();
+    answers(cluster, &lost);
+    let listen = "alter system set listen_addresses = '*'";
+    cluster.run(
+        &lost,
+        &format!(
+            "su - postgres -c \"psql -c \\\"{listen}\\\"\"; systemctl restart postgresql@15-main"
+        ),
+    );
+    let own = format!("192.0.2.1{}", &lost[4..]);
+    let connect = format!("timeout 3 bash -c ': >/dev/tcp/{own}/5432'");
+    cluster.until(other, &connect);
+    cluster.until(
+        other,
+        "cibadmin -Q -o status | grep 'resource=\"db\"' | grep -q 'isolated-ms=\"[0-9]'",
+    );
+    cluster.run(&lost, "pkill -STOP -x systole");
+    let began = std::time::Instant::now();
+    cluster.await_takeover(&lost, other);
+    println!("taken over after {:.0?}", began.elapsed());
+    assert!(began.elapsed() < STOP_TIMEOUT);
+    answers(cluster, &cluster.host_of("db", other));
+    cluster.run(&lost, "pgrep postgres");
+    assert!(!cluster.tried(other, &connect).0, "the old copy answers");
+    cluster.run(&lost, "pkill -CONT -x systole");
     cluster.settle();
 }
 

@@ -111,14 +111,18 @@ def long_save(rounds):
 
 
 def killed(_):
-    """Nothing is left to stop the service, and its package restarts it."""
+    """Nothing is left to stop the service, its package restarts it, and another daemon is its proxy."""
     cluster = build()
     old = await_isolation(cluster)
     old.run(r"mkdir /run/systemd/system/systole.service.d; printf '[Service]\nRestart=no\n' >/run/systemd/system/systole.service.d/own.conf")
+    old.run(f"systemd-run --socket-property ListenStream={PORT + 1} /lib/systemd/systemd-socket-proxyd 127.0.0.1:{PORT}")
     old.run("systemctl daemon-reload; pkill -KILL -x systole; systemctl restart redis-server")
     connection = socket.create_connection((old.address, PORT), 1)
+    proxied = socket.create_connection((old.address, PORT + 1), 1)
+    assert ask(None, connection=proxied)
     new = take_over(cluster, old)
     assert not ask(None, connection=connection) and "PONG" in old.output("redis-cli ping")
+    assert not ask(None, connection=proxied) and not ask(None, connection=socket.create_connection((old.address, PORT + 1), 1))
     old.run("systemctl restart redis-server")
     assert not connects(old.address)
     old.run("systemctl start systole")

@@ -135,6 +135,9 @@ pub(crate) fn describe_exposure(exposure: Exposure) -> &'static str {
         Exposure::SharedStorage => "it can write to storage that another node may write too",
         Exposure::OutsideCgroup => "part of it may run outside its cgroup",
         Exposure::OwnNetwork => "it has a network of its own, or a packet socket",
+        Exposure::LocalProxy => {
+            "it listens only on a Unix socket, and has neither an address nor a proxy as a member"
+        }
         Exposure::NoGate => {
             "its node's kernel cannot cut it off the network; that node's log says why"
         }

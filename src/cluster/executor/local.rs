@@ -342,19 +342,18 @@ impl LocalResourceTracker {
         let containers = ProcessTable::default().survey(&site.cgroups).containers;
         let cgroups = [site.cgroups.clone(), site.sessions(), containers].concat();
         let (began, last) = (Mono::now(), self.state().reach.get(rsc).cloned());
-        let (exposure, due) = match last.filter(|it| began < it.1) {
-            Some((footprint, due)) => (footprint.err(), due),
+        let (is_unix_only, due) = match last.filter(|it| began < it.1) {
+            Some((footprint, due)) => {
+                (footprint.map(|it| it.contains(&Endpoint::UnixSockets)), due)
+            }
             None => {
                 let pids = Vec::from_iter(cgroups.iter().flat_map(ControlGroup::all_pids));
-                let exposure = reach::find_exposure(&pids);
                 (
-                    exposure,
+                    reach::examine(&pids),
                     began.plus(Mono::now().since(began) * REACH_PAUSE_FACTOR),
                 )
             }
         };
-        let is_used = site.unit.as_ref().is_some_and(|it| it.has_outside_user);
-        let exposure = exposure.or(is_used.then_some(Exposure::OutsideCgroup));
         let ports = site
             .unit
             .iter()
@@ -363,7 +362,14 @@ impl LocalResourceTracker {
         let ids = cgroups
             .iter()
             .filter_map(|it| it.id().map(Endpoint::Cgroup));
-        let footprint = exposure.map_or_else(|| Ok(ids.chain(ports).collect()), Err);
+        let is_used = site.unit.as_ref().is_some_and(|it| it.has_outside_user);
+        let footprint = is_unix_only.and_then(|it| match is_used {
+            true => Err(Exposure::OutsideCgroup),
+            false => Ok(ids
+                .chain(ports)
+                .chain(it.then_some(Endpoint::UnixSockets))
+                .collect()),
+        });
         self.state().set_reach(rsc, footprint, due);
     }
 
@@ -505,7 +511,7 @@ impl State {
             && !has_client
             && site.sessions().is_empty();
         self.has_changed |= set_membership(&mut self.contained, rsc, is_contained);
-        // systemd keeps a unit's processes together, whoever has started it.
+        // systemd keeps a unit's processes together, also after a start by hand.
         let is_unit_whole = || (site.unit.as_ref()).is_some_and(|it| has_server || it.is_on_demand);
         let is_whole =
             verdict.unwrap_or_else(is_unit_whole) && site.has_service() && !hides_service;

@@ -1,10 +1,11 @@
 //! Finds what a service's processes can reach although the gate has cut their sockets off.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::os::unix::fs::FileTypeExt as _;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
+use rustix::io::Errno;
 use systole_host::net::gate::Exposure;
 
 /// File systems that several hosts mount. An automount may become one.
@@ -95,57 +96,118 @@ fn has_shared_mount(seen: &str, host: &str, fstab: &str) -> bool {
     })
 }
 
-fn read(path: impl AsRef<Path>) -> String {
-    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+/// A process may have exited. Any other error hides something.
+fn unless_gone<T: Default>(result: io::Result<T>) -> Result<T, Exposure> {
+    result.or_else(|error| match Errno::from_io_error(&error) {
+        Some(Errno::NOENT | Errno::SRCH | Errno::INVAL) => Ok(T::default()),
+        _ => Err(Exposure::OutsideCgroup),
+    })
 }
 
-fn has_own_network(process: &Path) -> bool {
-    read(process.join("net/route")).lines().count() > 1
-        || read(process.join("net/if_inet6"))
-            .lines()
-            .any(|it| !it.ends_with(" lo"))
+fn read(path: impl AsRef<Path>) -> Result<String, Exposure> {
+    unless_gone(fs::read(path)).map(|it| String::from_utf8_lossy(&it).into_owned())
 }
 
-fn exposure_by_file(target: &Path, packet_sockets: &BTreeSet<String>) -> Option<Exposure> {
+fn has_own_network(process: &Path) -> Result<bool, Exposure> {
+    Ok(read(process.join("net/route"))?.lines().count() > 1
+        || (read(process.join("net/if_inet6"))?.lines()).any(|it| !it.ends_with(" lo")))
+}
+
+/// Returns the rows of a table in `/proc/net` that belong to these files. `inode` is a column.
+fn own_sockets(
+    table: &str,
+    inode: usize,
+    files: &BTreeSet<PathBuf>,
+) -> Result<Vec<Vec<String>>, Exposure> {
+    let text = read(format!("/proc/net/{table}"))?;
+    let is_own = |line: &&str| {
+        let file = (line.split_whitespace().nth(inode)).map(|it| format!("socket:[{it}]"));
+        file.is_some_and(|it| files.contains(Path::new(&it)))
+    };
+    let columns = |line: &str| line.split_whitespace().map(str::to_owned).collect();
+    Ok(text.lines().filter(is_own).map(columns).collect())
+}
+
+/// Whether the only listeners among these files are Unix sockets, and other users may connect to one.
+fn listens_only_on_unix(files: &BTreeSet<PathBuf>) -> Result<bool, Exposure> {
+    const ACCEPTS: &str = "00010000";
+    let is_public = |path: &String| fs::metadata(path).is_ok_and(|it| it.mode() & 0o022 != 0);
+    let unix = own_sockets("unix", 6, files)?;
+    if !(unix.iter()).any(|it| it[3] == ACCEPTS && it.get(7).is_some_and(is_public)) {
+        return Ok(false);
+    }
+    // A listener has no remote port.
+    for table in ["tcp", "tcp6", "udp", "udp6"] {
+        if (own_sockets(table, 9, files)?.iter()).any(|it| it[2].ends_with(":0000")) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+fn exposure_by_file(target: &Path) -> Option<Exposure> {
     let name = target.to_str()?;
-    if packet_sockets.contains(name) || NETWORK_DEVICES.iter().any(|it| name.starts_with(it)) {
+    if NETWORK_DEVICES.iter().any(|it| name.starts_with(it)) {
         return Some(Exposure::OwnNetwork);
     }
     (name.starts_with("/dev/") && target.metadata().ok()?.file_type().is_block_device())
         .then_some(Exposure::SharedStorage)
 }
 
-/// Returns why cutting these processes off would not be enough. A service that has none yet will
-/// see this host's mounts.
-pub(super) fn find_exposure(pids: &[i32]) -> Option<Exposure> {
-    let (host, fstab) = (read("/proc/self/mountinfo"), read("/etc/fstab"));
-    if pids.is_empty() {
-        return has_shared_mount(&host, &host, &fstab).then_some(Exposure::SharedStorage);
+/// Returns why cutting these processes off would not be enough, or else whether clients reach them
+/// only through Unix sockets. A service that has no process yet will see this host's mounts.
+pub(super) fn examine(pids: &[i32]) -> Result<bool, Exposure> {
+    let (host, fstab) = (read("/proc/self/mountinfo")?, read("/etc/fstab")?);
+    if host.is_empty() || pids.is_empty() && has_shared_mount(&host, &host, &fstab) {
+        return Err(Exposure::SharedStorage);
     }
-    let packet_sockets = read("/proc/net/packet");
-    let inodes = packet_sockets
-        .lines()
-        .filter_map(|it| it.split_whitespace().next_back());
-    let packet_sockets = inodes.map(|it| format!("socket:[{it}]")).collect();
     let mut namespaces = BTreeSet::from_iter(fs::read_link("/proc/self/ns/net"));
-    pids.iter().find_map(|pid| {
+    let mut files = BTreeSet::new();
+    for pid in pids {
         let process = PathBuf::from(format!("/proc/{pid}"));
-        let mut is_new =
-            |kind| fs::read_link(process.join(kind)).is_ok_and(|it| namespaces.insert(it));
-        if is_new("ns/mnt") && has_shared_mount(&read(process.join("mountinfo")), &host, &fstab) {
-            return Some(Exposure::SharedStorage);
+        let mut is_new = |kind| {
+            let link = unless_gone(fs::read_link(process.join(kind)).map(Some))?;
+            Ok(link.is_some_and(|it| namespaces.insert(it)))
+        };
+        if is_new("ns/mnt")? && has_shared_mount(&read(process.join("mountinfo"))?, &host, &fstab) {
+            return Err(Exposure::SharedStorage);
         }
-        if is_new("ns/net") && has_own_network(&process) {
-            return Some(Exposure::OwnNetwork);
+        if is_new("ns/net")? && has_own_network(&process)? {
+            return Err(Exposure::OwnNetwork);
         }
-        let mut files = fs::read_dir(process.join("fd")).ok()?.flatten();
-        files.find_map(|it| exposure_by_file(&fs::read_link(it.path()).ok()?, &packet_sockets))
-    })
+        let open = unless_gone(fs::read_dir(process.join("fd")).map(Some))?;
+        files
+            .extend((open.into_iter().flatten().flatten()).flat_map(|it| fs::read_link(it.path())));
+    }
+    if let Some(exposure) = files.iter().find_map(|it| exposure_by_file(it)) {
+        return Err(exposure);
+    }
+    match own_sockets("packet", 8, &files)?.is_empty() {
+        true => listens_only_on_unix(&files),
+        false => Err(Exposure::OwnNetwork),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_public_unix_socket_counts_unless_a_port_listens_too() {
+        use std::os::{fd::AsRawFd, unix::fs::PermissionsExt as _, unix::net::UnixListener};
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("socket");
+        let unix = UnixListener::bind(&path).unwrap();
+        let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let check = |mode, sockets: &[&dyn AsRawFd]| {
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+            let file =
+                |it: &&dyn AsRawFd| fs::read_link(format!("/proc/self/fd/{}", it.as_raw_fd()));
+            listens_only_on_unix(&sockets.iter().flat_map(file).collect()).unwrap()
+        };
+        assert!(check(0o660, &[&unix]));
+        assert!(!check(0o600, &[&unix]) && !check(0o660, &[&unix, &tcp]));
+    }
 
     #[test]
     fn storage_is_shared_unless_it_is_read_only_or_this_hosts_own() {

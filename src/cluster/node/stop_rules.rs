@@ -261,6 +261,7 @@ impl StopRules {
             let all = weakest.entry(id.base()).or_insert(own);
             *all = if all.ms().is_some() { own } else { *all };
         }
+        let followed = BTreeSet::from_iter(self.rules.values().flat_map(|it| &it.after));
         let mut silent_by: BTreeMap<&RscId, u64> = BTreeMap::new();
         for id in &self.order {
             let rule = &self.rules[id];
@@ -274,6 +275,12 @@ impl StopRules {
                     _ if !rule.is_isolable() => Isolation::Unknown,
                     _ if rule.uses_storage => Isolation::Exposed(Exposure::SharedStorage),
                     Isolation::After(_) => Isolation::After(end),
+                    // Its clients come through the address or the proxy with which it is ordered.
+                    Isolation::Exposed(Exposure::LocalProxy)
+                        if !rule.after.is_empty() || followed.contains(id) =>
+                    {
+                        Isolation::After(end)
+                    }
                     _ if seeded(Bug::IsolationAssumed) => Isolation::After(end),
                     other => other,
                 };

@@ -35,7 +35,10 @@ impl IsolationReport {
         let verdicts = footprints.iter().map(|(rsc, footprint)| {
             let verdict = match footprint {
                 Err(exposure) => Isolation::Exposed(*exposure),
-                Ok(_) if self.covered.contains(rsc) => Isolation::After(0),
+                Ok(it) if self.covered.contains(rsc) => match it.contains(&Endpoint::UnixSockets) {
+                    true => Isolation::Exposed(Exposure::LocalProxy),
+                    false => Isolation::After(0),
+                },
                 Ok(_) if self.has_failed => Isolation::Exposed(Exposure::NoGate),
                 Ok(_) => Isolation::Unknown,
             };

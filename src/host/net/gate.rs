@@ -60,6 +60,8 @@ pub enum Endpoint {
     Cgroup(u64),
     /// A local TCP and UDP port.
     Port(u16),
+    /// Unix sockets that are the only way to reach a service. No rule covers them.
+    UnixSockets,
 }
 
 /// Why the gate cannot make up for the stop of a resource.
@@ -71,16 +73,19 @@ pub enum Exposure {
     OutsideCgroup,
     /// It reaches the network without passing this host's IP stack.
     OwnNetwork,
+    /// Its clients come through a Unix socket, from a program that is not cut off with it.
+    LocalProxy,
     /// The node's gate does not work.
     NoGate,
 }
 
 impl Exposure {
     /// All variants.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::SharedStorage,
         Self::OutsideCgroup,
         Self::OwnNetwork,
+        Self::LocalProxy,
         Self::NoGate,
     ];
 
@@ -90,6 +95,7 @@ impl Exposure {
             Self::SharedStorage => "shared-storage",
             Self::OutsideCgroup => "outside-cgroup",
             Self::OwnNetwork => "own-network",
+            Self::LocalProxy => "local-proxy",
             Self::NoGate => "no-gate",
         }
     }
@@ -175,7 +181,8 @@ impl GateControl {
         }
         let own = ControlGroup::own().and_then(|it| it.id());
         let own = own.ok_or_else(|| io::Error::other("this host has no cgroup v2"))?;
-        changes.extend(rules::set_test_cgroup(self.tables, own));
+        let daemons = ControlGroup::find("system.slice").and_then(|it| it.id());
+        changes.extend(rules::set_host_cgroups(self.tables, own, daemons));
         self.netlink.commit(changes)?;
         // Some kernels accept the rules, and match no socket.
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;

@@ -274,6 +274,56 @@ fn service_outside_its_cgroup_is_ended_by_a_reset_where_possible() {
 }
 
 #[test]
+fn a_role_that_no_kill_ends_needs_a_reset_or_blocks_the_next_promotion() {
+    let server = primitive("db", "heartbeat:Stateful", &[]);
+    let resources = clone_of("dbs", &server, &[("promotable", "true")]);
+    for policy in ["stop", "demote"] {
+        let commitment = |reset, is_contained| {
+            let protection = NodeProtection { reset, ..UNFENCED };
+            let rules = rules(&[("no-quorum-policy", policy)], &resources, "", protection);
+            commitment_of(&rules, &[("db", is_contained)], "db")
+        };
+        let is_relied_on = |commitment: ExpiryCommitment, role| {
+            let owner = commitment.write_to(crate::xml::Element::new("owner").with("role", role));
+            let owner = crate::xml::write::compact(&owner);
+            let text = format!("<cib><status><ownership>{owner}</ownership></status></cib>");
+            let cib = Cib::parse(text, &Limits::default()).expect("a CIB");
+            crate::coordinator::ownership::owners(&cib).any(|it| it.pending_commitment().is_some())
+        };
+        assert_eq!(
+            commitment(HostReset::Sysrq, false).backstop,
+            Backstop::Reset
+        );
+        assert!(is_relied_on(
+            commitment(HostReset::Impossible, true),
+            "Promoted"
+        ));
+        let unproven = commitment(HostReset::Impossible, false);
+        assert!(!is_relied_on(unproven, "Promoted"));
+        assert_eq!(is_relied_on(unproven, "Started"), policy == "stop");
+    }
+}
+
+#[test]
+fn a_service_behind_a_unix_socket_is_cut_off_only_with_its_address_or_proxy() {
+    let [app, proxy] = ["app", "proxy"].map(|it| primitive(it, "heartbeat:anything", &[]));
+    let is_cut_off = |resources: &str| {
+        let rules = rules(&[("stonith-enabled", "false")], resources, "", UNFENCED);
+        let found = LocalIsolation::from([
+            ("app".into(), Isolation::Exposed(Exposure::LocalProxy)),
+            ("proxy".into(), Isolation::After(0)),
+        ]);
+        let local = found.keys().map(|it| (it.clone(), true)).collect();
+        rules.commitments(&local, &found)["app"]
+            .isolation
+            .ms()
+            .is_some()
+    };
+    assert!(!is_cut_off(&format!("{app}{proxy}")));
+    assert!(is_cut_off(&format!("<group id='g'>{app}{proxy}</group>")));
+}
+
+#[test]
 fn gate_shortens_the_wait_unless_storage_or_a_user_is_exposed() {
     let group = |id: &str, members: [(&str, &str); 2]| {
         let members = members

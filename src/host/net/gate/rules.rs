@@ -8,13 +8,16 @@
 //! chain output { oif lo meta mark & 0xffffff00 == MARK goto renew; ip saddr @ipv4 ... drop; ... }
 //! ```
 //!
-//! The tables of the run lease also cut off cgroups and ports, except on `lo`:
+//! The tables of the run lease also cut off cgroups and ports:
 //!
 //! ```text
 //! chain input { iif != lo meta mark & 0 != @open goto cut_in }
 //! chain cut_in { CGROUP @cgroups drop; ...; tcp dport @ports drop; ... }
 //! chain cut_out { CGROUP @cgroups goto refuse; ...; tcp sport @ports goto refuse; ... }
 //! ```
+//!
+//! On `lo` they separate them only from the host's other daemons, which could be proxies. A hook
+//! knows one end of a packet, so `output` notes the sender in the priority, which `lo` ignores.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -45,6 +48,10 @@ const DYNSET_OPERATION: u16 = 3;
 const DYNSET_KEY_REGISTER: u16 = 4;
 const DYNSET_TIMEOUT: u16 = 6;
 const REJECT_TYPE: u16 = 1;
+const REJECT_CODE: u16 = 2;
+/// The priorities of local packets while the gate is closed.
+const FROM_SERVICE: u32 = 0x5359_0001;
+const FROM_DAEMON: u32 = 0x5359_0002;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Set {
@@ -80,8 +87,14 @@ const CGROUPS: Set = Set {
     key_type: cgroup_match::KEY_TYPE,
     key_bytes: 4,
 };
-const TEST_CGROUP: Set = Set {
-    name: "test",
+/// The guard's cgroup, in which the daemon and its agents run too.
+const OWN_CGROUP: Set = Set {
+    name: "own",
+    ..CGROUPS
+};
+/// The cgroup of the host's daemons.
+const DAEMONS: Set = Set {
+    name: "daemons",
     ..CGROUPS
 };
 
@@ -92,7 +105,9 @@ impl Set {
             (Endpoint::Address(IpAddr::V4(ip)), IPV4) => Some(ip.octets().into()),
             (Endpoint::Address(IpAddr::V6(ip)), IPV6) => Some(ip.octets().into()),
             (Endpoint::Port(port), PORTS) => Some(port.to_be_bytes().into()),
-            (Endpoint::Cgroup(id), CGROUPS | TEST_CGROUP) => Some(cgroup_match::key(*id).into()),
+            (Endpoint::Cgroup(id), CGROUPS | OWN_CGROUP | DAEMONS) => {
+                Some(cgroup_match::key(*id).into())
+            }
             _ => None,
         };
         endpoints.iter().filter_map(key).collect()
@@ -282,7 +297,8 @@ pub(super) fn install(
             0,
             vec![meta(MetaKey::Mark), equals(&test_mark), goto("test")],
         );
-        output.push(goto_if_closed(MetaKey::Oif, "cut_out"));
+        output.push(goto_if_closed(MetaKey::Oif, Operator::NotEqual, "cut_out"));
+        output.push(goto_if_closed(MetaKey::Oif, Operator::Equal, "local_out"));
     }
     inet.add_chain("output", Some(libc::NF_INET_LOCAL_OUT), output);
     arp.add_chain("input", Some(libc::NF_ARP_IN), [goto_renew(MetaKey::Iif)]);
@@ -313,20 +329,43 @@ fn add_service_chains(inet: &mut Table<'_>) {
         by_cgroup(CGROUPS, verdict).chain(by_port)
     };
     // A connection that is only silenced would deliver its old data once the gate has opened.
-    let reset = Expressions::Other {
-        expression_type: "reject".into(),
-        attributes: vec![DefaultNla::new(
-            REJECT_TYPE,
-            libc::NFT_REJECT_TCP_RST.to_be_bytes().into(),
-        )],
-    };
+    let reset = reject(libc::NFT_REJECT_TCP_RST, None);
     let reset = [&is_protocol(libc::IPPROTO_TCP)[..], &[reset]].concat();
-    inet.add_set(TEST_CGROUP);
-    inet.add_chain("test", None, by_cgroup(TEST_CGROUP, discard()));
-    inet.add_chain("refuse", None, [reset, vec![discard()]]);
+    inet.add_set(OWN_CGROUP);
+    inet.add_set(DAEMONS);
+    inet.add_chain("test", None, by_cgroup(OWN_CGROUP, discard()));
+    inet.add_chain("refuse", None, [reset.clone(), vec![discard()]]);
     inet.add_chain("cut_out", None, by_service(0, goto("refuse")));
     inet.add_chain("cut_in", None, by_service(2, discard()));
-    let input = [goto_if_closed(MetaKey::Iif, "cut_in")];
+
+    // A stop that waited for a local resolver's answer might miss its timeout.
+    let code = DefaultNla::new(REJECT_CODE, vec![libc::NFT_REJECT_ICMPX_PORT_UNREACH as u8]);
+    let unreachable = reject(libc::NFT_REJECT_ICMPX_UNREACH, Some(code));
+    inet.add_chain("refuse_local", None, [reset, vec![unreachable]]);
+    let by_party = |if_service, if_daemon| {
+        by_cgroup(CGROUPS, if_service)
+            .chain(by_cgroup(OWN_CGROUP, accept()))
+            .chain(by_cgroup(DAEMONS, if_daemon))
+    };
+    inet.add_chain("from_service", None, [set_priority(FROM_SERVICE)]);
+    inet.add_chain("from_daemon", None, [set_priority(FROM_DAEMON)]);
+    let by_sender = by_party(goto("from_service"), goto("from_daemon"));
+    inet.add_chain("local_out", None, by_sender);
+    inet.add_chain("to_service", None, by_service(2, goto("refuse_local")));
+    inet.add_chain("to_daemon", None, by_party(accept(), goto("refuse_local")));
+    let by_priority = [(FROM_DAEMON, "to_service"), (FROM_SERVICE, "to_daemon")];
+    let by_priority = by_priority.map(|(it, chain)| {
+        vec![
+            meta(MetaKey::Priority),
+            equals(&it.to_ne_bytes()),
+            goto(chain),
+        ]
+    });
+    inet.add_chain("local_in", None, by_priority);
+    let input = [
+        goto_if_closed(MetaKey::Iif, Operator::NotEqual, "cut_in"),
+        goto_if_closed(MetaKey::Iif, Operator::Equal, "local_in"),
+    ];
     inet.add_chain("input", Some(libc::NF_INET_LOCAL_IN), input);
 }
 
@@ -342,22 +381,48 @@ pub(super) fn cover(tables: GateTables, endpoints: &BTreeSet<Endpoint>) -> Vec<C
     changes.concat()
 }
 
-/// Names the cgroup whose packets are dropped if they have the mark of the test.
-pub(super) fn set_test_cgroup(tables: GateTables, id: u64) -> Vec<Change> {
+/// Names the guard's cgroup, whose packets are dropped if they have the mark of the test, and that of
+/// the host's daemons.
+pub(super) fn set_host_cgroups(tables: GateTables, own: u64, daemons: Option<u64>) -> Vec<Change> {
     let name = tables.name();
     let [mut inet, _] = Table::both(&name);
-    inet.replace_elements(TEST_CGROUP, &[Endpoint::Cgroup(id)].into());
+    inet.replace_elements(OWN_CGROUP, &[Endpoint::Cgroup(own)].into());
+    inet.replace_elements(DAEMONS, &BTreeSet::from_iter(daemons.map(Endpoint::Cgroup)));
     inet.changes
 }
 
-fn goto_if_closed(interface: MetaKey, chain: &str) -> Vec<Expressions> {
-    let is_not_loopback = compare(Operator::NotEqual, &LOOPBACK_INDEX.to_ne_bytes());
+/// `to_loopback` says how the packet's interface must compare with `lo`.
+fn goto_if_closed(interface: MetaKey, to_loopback: Operator, chain: &str) -> Vec<Expressions> {
     [
-        [meta(interface), is_not_loopback],
+        [
+            meta(interface),
+            compare(to_loopback, &LOOPBACK_INDEX.to_ne_bytes()),
+        ],
         masked_mark(0),
         [lookup(OPEN, libc::NFT_LOOKUP_F_INV), goto(chain)],
     ]
     .concat()
+}
+
+fn set_priority(priority: u32) -> Vec<Expressions> {
+    vec![
+        Expressions::Immediate(vec![
+            Immediate::DestinationRegister(REGISTER),
+            Immediate::Data(value(&priority.to_ne_bytes())),
+        ]),
+        Expressions::Meta(vec![
+            Meta::Key(MetaKey::Priority),
+            Meta::SourceRegister(REGISTER),
+        ]),
+    ]
+}
+
+fn reject(kind: i32, code: Option<DefaultNla>) -> Expressions {
+    let kind = DefaultNla::new(REJECT_TYPE, kind.to_be_bytes().into());
+    Expressions::Other {
+        expression_type: "reject".into(),
+        attributes: std::iter::once(kind).chain(code).collect(),
+    }
 }
 
 /// Drops a packet whose network header has a covered address at `offset`, unless the timer runs.
@@ -443,8 +508,16 @@ fn value(bytes: &[u8]) -> DataAttribute {
 }
 
 fn discard() -> Expressions {
+    final_verdict(libc::NF_DROP)
+}
+
+fn accept() -> Expressions {
+    final_verdict(libc::NF_ACCEPT)
+}
+
+fn final_verdict(code: i32) -> Expressions {
     verdict(vec![VerdictAttribute::Code(Verdict::Other(
-        libc::NF_DROP.cast_unsigned(),
+        code.cast_unsigned(),
     ))])
 }
 
