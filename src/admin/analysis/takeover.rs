@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::cib::Cib;
 use crate::cib::status::node_state::NodeState;
-use crate::coordinator::ownership::{self, Exposure, LeaseExpiryAction, OwnershipEntry};
+use crate::coordinator::ownership::{self, Backstop, Exposure, LeaseExpiryAction, OwnershipEntry};
 use crate::policy::facts::Facts;
 use crate::presence::Timing;
 use crate::rpc::ClusterStatus;
@@ -127,6 +127,13 @@ pub fn takeover_delays(
         *longest = delay.max(*longest);
     }
     delays
+}
+
+/// Whether killing the known processes of a resource may leave it running, so that `stop-grace` has no effect.
+pub(crate) fn survives_kill(owner: OwnershipEntry<'_>) -> bool {
+    owner.commitment().is_some_and(|it| {
+        it.backstop != Backstop::Kill || it.isolation.exposure() == Some(Exposure::OutsideCgroup)
+    })
 }
 
 /// Says why a lost node must be given the time to stop a service.

@@ -10,10 +10,14 @@ use crate::{
         explain::describe_cycle,
         forecast::{ChangeWarning, outages_caused},
         readiness::summarize_faults,
+        takeover::survives_kill,
     },
+    cib::Cib,
     clock,
+    coordinator::ownership,
     failure::Failure,
-    policy,
+    ops::facts::facts_of,
+    policy::{self, facts::Facts},
     terms::{CrmExit, text},
     xml::Element,
 };
@@ -33,6 +37,7 @@ pub fn refuse_harm(old: &Element, new: &Element, faults: &[NodeFault]) -> Result
         return Ok(());
     }
     refuse_cycle(old, new)?;
+    refuse_futile_grace(old, new)?;
     let mut faults = faults.to_vec();
     faults.retain(|(_, it)| it.kind.prevents_start());
     let existing: BTreeMap<&str, &Element> = before
@@ -72,6 +77,41 @@ fn refuse_misconfigured(before: &Element, faults: &[NodeFault]) -> Result<(), Fa
         Some(it) => Err(Failure::new(
             CrmExit::UNSAFE,
             format!("{REFUSAL} misconfigures {}: {}", it.subject, it.cause),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a new `stop-grace` if none of the running services that get it could be killed.
+fn refuse_futile_grace(old: &Element, new: &Element) -> Result<(), Failure> {
+    const NAME: &str = "stop-grace";
+    let mut configured = new
+        .child("configuration")
+        .into_iter()
+        .flat_map(Element::descendants);
+    if !configured.any(|it| it.get("name") == Some(NAME)) {
+        return Ok(());
+    }
+    let cib = Cib::new(old.clone());
+    let (before, after) = (facts_of(&cib), facts_of(&Cib::new(new.clone())));
+    let grace = |facts: &Facts, id: &str| {
+        let rsc = (facts.rscs.iter()).find(|it| it.xml_id == id && &*it.agent.kind != "IPaddr2")?;
+        rsc.meta.get(NAME).map(str::to_owned)
+    };
+    let affected = Vec::from_iter(ownership::owners(&cib).filter(|it| {
+        let id = it.base_resource();
+        grace(&after, id).is_some() && grace(&before, id).is_none()
+    }));
+    match affected
+        .first()
+        .filter(|_| affected.iter().all(|it| survives_kill(*it)))
+    {
+        Some(it) => Err(Failure::new(
+            CrmExit::CONFIG,
+            format!(
+                "nothing was changed: {NAME} would have no effect, because a kill may not end {}",
+                it.base_resource()
+            ),
         )),
         None => Ok(()),
     }

@@ -31,10 +31,18 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
                 readable(ms),
                 cause(&resource).unwrap_or_default()
             ),
-            object: resource,
-            why: "Recovery waits for the stop timeouts of the resource and its dependents. A \
-             watchdog or a fence device would shorten the wait. So would the meta attribute \
-             stop-grace, for a service that may be killed early.",
+            why: match ownership::owners_of(input.cib, &resource).any(takeover::survives_kill) {
+                true => {
+                    "Recovery waits for the stop timeouts of the resource and its dependents. A \
+                     watchdog or a fence device would shorten the wait."
+                }
+                false => {
+                    "Recovery waits for the stop timeouts of the resource and its dependents. A \
+                     watchdog or a fence device would shorten the wait. So would the meta attribute \
+                     stop-grace, for a service that may be killed early."
+                }
+            },
+            object: resource.clone(),
             command: "crm drill --all-single-failures      (shows each service's failover time)"
                 .into(),
         }),
