@@ -28,8 +28,11 @@ use crate::{
         plan,
         restart::SavedTargetRoles,
     },
-    policy::{RscIdx, facts::Facts},
-    terms::CrmExit,
+    policy::{
+        RscIdx,
+        facts::{Facts, operation::LEFT_RUNNING},
+    },
+    terms::{CrmExit, RscId},
     waiting::InterruptibleWait,
     xml::Element,
 };
@@ -372,7 +375,25 @@ pub(super) fn without_service(cib: &Cib, name: &str) -> Result<(Element, Vec<Str
         notes.extend(delete_object(&mut session.document, member)?);
     }
     notes.retain(|it| !it.starts_with(&format!("also deletes {name},")));
-    Ok((session.changed(), notes))
+    let mut root = session.changed();
+    leave_unmanaged_running(&mut root, &facts_of(cib), &members);
+    Ok((root, notes))
+}
+
+/// Keeps the cluster from stopping the unmanaged ones among the deleted resources.
+fn leave_unmanaged_running(root: &mut Element, facts: &Facts, deleted: &[String]) {
+    let is_left = |history: &Element| {
+        let id = RscId::from(history.id().unwrap_or_default());
+        deleted.iter().any(|it| it == id.base())
+            && (facts.rscs.iter()).any(|it| it.xml_id == id.base() && !it.flags.managed)
+    };
+    let states = root.child_or_new("status").children_mut();
+    for state in states.filter(|it| it.descend(&["lrm", "lrm_resources"]).is_some()) {
+        let histories = state.child_or_new("lrm").child_or_new("lrm_resources");
+        for history in histories.children_mut().filter(|it| is_left(it)) {
+            history.set(LEFT_RUNNING, "true");
+        }
+    }
 }
 
 /// Stops a service and then deletes it, because the members of a deleted group stop in any order.

@@ -54,6 +54,10 @@ pub async fn run_masked(
     stop: impl Future<Output = ()>,
 ) -> (Outcome, RunOutput) {
     let without_output = |outcome| (outcome, RunOutput::default());
+    if call.task == Verb::Stop && call.param("CRM_meta_left_running").is_some() {
+        systemd::leave_running(agent_env, &call.agent).await;
+        return without_output(Outcome::done(0));
+    }
     if systemd::is_unit(&call.agent) {
         return without_output(Box::pin(systemd::run(agent_env, &call, stop)).await);
     }

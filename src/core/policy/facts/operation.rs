@@ -58,6 +58,9 @@ impl OnFail {
 
 /// The monitor's parameter, which a start receives as a meta attribute.
 const HEALTH_CHECK: &str = "health-check";
+/// Marks the history of a deleted resource that keeps running outside the cluster, and its stop, which
+/// then runs no agent.
+pub const LEFT_RUNNING: &str = "left-running";
 
 /// The configurable values of `on-fail`. The effective response depends on the cluster
 /// ([`Facts::on_fail`]).
@@ -363,6 +366,9 @@ impl Facts {
             && let Some(check) = self.health_check(rsc, node)
         {
             table.set(HEALTH_CHECK, check);
+        }
+        if self.rscs[rsc].flags.removed && self.rscs[rsc].spec.attributes.contains(LEFT_RUNNING) {
+            table.set(LEFT_RUNNING, "true");
         }
         let timeout_ms = parse_timeout_ms(table.get("timeout"));
         table.set("timeout", timeout_ms.to_string());

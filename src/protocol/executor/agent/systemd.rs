@@ -160,6 +160,16 @@ async fn release(agent_env: &AgentEnvironment, call: &Invocation, unit: &str) {
     }
 }
 
+/// Returns control of an agent's unit to systemd, without stopping it.
+pub(crate) async fn leave_running(agent_env: &AgentEnvironment, agent: &AgentName) {
+    if let Some(unit) = unit_of(agent_env, agent)
+        && UnitFiles::new(agent_env, &unit).release().is_some()
+    {
+        let reload = async { ManagerProxy::connect(agent_env).await?.reload().await };
+        let _ = tokio::time::timeout(Duration::from_millis(RELOAD_WAIT_MS), reload).await;
+    }
+}
+
 /// Starts what the drop-ins of these parts refer to. Call this after the reload.
 async fn load(manager: &ManagerProxy<'static>, parts: &Parts) -> zbus::Result<()> {
     for slice in parts.all.iter().filter_map(|it| it.slice.as_deref()) {
