@@ -324,6 +324,8 @@ pub fn await_service(access: &mut dyn Access, name: &str) -> Result<String, Fail
             .iter()
             .find(|it| !it.is_available() || it.active_on.len() > 1)
         {
+            // A probe may have found one copy, and not yet the others.
+            None if !plan::is_resource_settled(&cib, name) => {}
             None if is_confirmed => return Ok(parts[0].available_on.join(", ")),
             None => {
                 await_confirmation(access, &ids)?;

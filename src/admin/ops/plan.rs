@@ -20,6 +20,25 @@ pub fn is_settled(cib: &Cib) -> bool {
     describe_remaining_actions(cib).is_none()
 }
 
+/// Like [`is_settled`], for the primitives of one top-level resource.
+pub(crate) fn is_resource_settled(cib: &Cib, id: &str) -> bool {
+    let outcome = outcome(cib);
+    let facts = &outcome.facts;
+    let members = facts
+        .rsc_named(id)
+        .map(|it| facts.leaves(it))
+        .unwrap_or_default();
+    let members = Vec::from_iter(members.iter().map(|it| &facts.rscs[*it]));
+    let mut actions = outcome
+        .graph
+        .actions()
+        .filter(|it| is_awaited(it, &outcome, cib));
+    members.iter().all(|it| it.pending.is_none())
+        && !actions.any(|action| {
+            (action.rsc.iter()).any(|rsc| members.iter().any(|it| it.xml_id == rsc.id.base()))
+        })
+}
+
 /// Summarizes the pending or required actions; `None` if the cluster is idle.
 pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
     let outcome = outcome(cib);
