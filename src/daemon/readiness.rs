@@ -7,6 +7,7 @@ pub(crate) mod interruptions;
 mod mistakes;
 mod prerequisites;
 mod sandbox;
+mod unit_copies;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -210,7 +211,9 @@ fn device_timeout(request: &ReadinessRequest, cib: &Cib) -> Option<Duration> {
         ReadinessRequest::Validate {
             contacts_devices: false,
             ..
-        } => None,
+        }
+        | ReadinessRequest::FindUnits(_)
+        | ReadinessRequest::RestoreUnits(_) => None,
         _ => device_tests::operation_timeout_ms(cib, None),
     };
     timeout_ms.map(Duration::from_millis)
@@ -221,9 +224,25 @@ fn time_limit(request: &ReadinessRequest, cib: &Cib) -> Duration {
         ReadinessRequest::Validate {
             contacts_devices: false,
             ..
-        } => VALIDATION_TIMEOUT,
+        }
+        | ReadinessRequest::FindUnits(_) => VALIDATION_TIMEOUT,
         _ => REFRESH_TIMEOUT + device_timeout(request, cib).unwrap_or_default(),
     }
+}
+
+async fn refresh(service: &Service) -> Result<Vec<Fault>, String> {
+    // Recording the result might wait for that disk.
+    if service.raft.disk_busy_ms() > DISK_HANGS_MS {
+        return Err("its disk is stalled".into());
+    }
+    let _checking = CHECKING.lock().await;
+    let state = service.raft.barrier().await.map_err(|e| e.to_string())?;
+    let recorded = readiness::faults_of_node(&state.cib, service.me);
+    let faults = check(service, Scope::Full).await?;
+    if faults != recorded {
+        record(service, &recorded, &faults).await?;
+    }
+    Ok(faults)
 }
 
 /// Handles a request on this node.
@@ -232,34 +251,28 @@ pub(super) async fn handle_request(
     request: ReadinessRequest,
 ) -> Result<Vec<Fault>, String> {
     let limit = time_limit(&request, &service.raft.local().cib);
+    let agent_env = service.executor.agent_environment();
     let handled = async {
-        let ReadinessRequest::Validate {
-            configuration,
-            contacts_devices,
-            device,
-        } = request
-        else {
-            // Recording the result might wait for that disk.
-            if service.raft.disk_busy_ms() > DISK_HANGS_MS {
-                return Err("its disk is stalled".into());
+        match request {
+            ReadinessRequest::Refresh => refresh(service).await,
+            ReadinessRequest::Validate {
+                configuration,
+                contacts_devices,
+                device,
+            } => {
+                let configuration = xml::parse(configuration, &Limits::CIB);
+                let scope = Scope::Change {
+                    configuration: configuration.map_err(|e| e.to_string())?,
+                    contacts_devices,
+                    device,
+                };
+                inspection(service, &service.raft.local(), scope)
+                    .run()
+                    .await
             }
-            let _checking = CHECKING.lock().await;
-            let state = service.raft.barrier().await.map_err(|e| e.to_string())?;
-            let recorded = readiness::faults_of_node(&state.cib, service.me);
-            let faults = check(service, Scope::Full).await?;
-            if faults != recorded {
-                record(service, &recorded, &faults).await?;
-            }
-            return Ok(faults);
-        };
-        let scope = Scope::Change {
-            configuration: xml::parse(configuration, &Limits::CIB).map_err(|e| e.to_string())?,
-            contacts_devices,
-            device,
-        };
-        inspection(service, &service.raft.local(), scope)
-            .run()
-            .await
+            ReadinessRequest::FindUnits(units) => unit_copies::find(agent_env, &units).await,
+            ReadinessRequest::RestoreUnits(all) => Ok(unit_copies::restore(agent_env, &all).await),
+        }
     };
     let late = |_| format!("its checks took longer than {} s", limit.as_secs());
     timeout(limit, handled).await.map_err(late)?

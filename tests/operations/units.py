@@ -14,7 +14,7 @@ UNITS = {
     "careless": "ExecStart=perl -e sleep\nExecStop=false",
     "launcher": "Type=oneshot\nRemainAfterExit=yes\nExecStart=setsid -f perl -e 'sleep 7777'\nExecStop=pkill -f 'sleep [7]777'",
     "forking": "ExecStart=sh -c 'sleep 86400 & exec sleep infinity'\nKillMode=process",
-    "main": "ExecStart=perl -e sleep",
+    "main": "ExecStart=perl -e sleep\nTimeoutStartSec=3",
     "companion": "ExecStart=perl -e sleep\nRestart=always\n[Unit]\nBindsTo=main.service\nAfter=main.service\n[Install]\nWantedBy=multi-user.target",
     "exporter": "ExecStart=perl -e sleep\n[Unit]\nPartOf=main.service\n[Install]\nWantedBy=multi-user.target",
     "app": "ExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target",
@@ -117,7 +117,27 @@ def parts():
     return cluster
 
 
-CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts)}
+def handovers():
+    """A failed addition and the removal of an unmanaged service leave the units as they were."""
+    cluster = build()
+    for host in cluster.hosts[1:]:
+        host.run("systemctl start companion")
+    code, text = cluster.any.run("crm service add shop --unit main --check /bin/false", check=False)
+    assert code and active(cluster, "main") == active(cluster, "companion") == ["host2", "host3"], text
+
+    cluster.any.run("crm service add shop --unit main --ip 192.0.2.100/24 && crm -w resource unmanage shop")
+    host = next(it for it in cluster.hosts if it.succeeds("systemctl is-active main"))
+    process = host.output("systemctl show -p MainPID main")
+    host.run("crm -w service remove shop")
+    need("the end of its record", lambda: 'resource="shop-unit"' not in host.output("cibadmin -Q -o status"))
+    assert host.output("systemctl show -p MainPID main") == process and host.succeeds("ip address | grep -F 192.0.2.100/")
+    need("the end of its drop-ins", lambda: not host.succeeds("systemctl cat main | grep -i cluster"))
+    host.run("systemctl restart systole")
+    assert host.output("systemctl show -p MainPID main") == process
+    return cluster
+
+
+CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts, handovers)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())

@@ -128,10 +128,7 @@ pub fn try_on_nodes(
         device,
     };
     let response = readiness::request(access, request);
-    let faults = response
-        .iter()
-        .flat_map(|(node, result)| result.iter().flatten().map(|it| (node.clone(), it.clone())));
-    let faults: Vec<NodeFault> = faults.collect();
+    let faults = readiness::faults_in(&response);
     Trial {
         risks: summarize_faults(&faults)
             .into_iter()

@@ -1,6 +1,6 @@
 //! Requests to the nodes' readiness checks.
 
-use systole_protocol::readiness::{ReadinessRequest, ReadinessResponse};
+use systole_protocol::readiness::{NodeFault, ReadinessRequest, ReadinessResponse};
 
 use crate::access::{Access, send_request};
 
@@ -16,6 +16,34 @@ pub fn request(access: &mut dyn Access, request: ReadinessRequest) -> ReadinessR
 /// Brings the recorded faults up to date. Returns a sentence for each node that failed to do so.
 pub fn refresh(access: &mut dyn Access) -> Vec<String> {
     unchecked_nodes(&request(access, ReadinessRequest::Refresh))
+}
+
+/// Returns the active ones among these units and their parts, on each node.
+pub fn find_unit_copies(access: &mut dyn Access, units: &[String]) -> Vec<NodeFault> {
+    faults_in(&request(access, ReadinessRequest::FindUnits(units.into())))
+}
+
+/// Starts the result of [`find_unit_copies`] again. Returns a sentence for each failure.
+pub fn restore_unit_copies(access: &mut dyn Access, copies: Vec<NodeFault>) -> Vec<String> {
+    if copies.is_empty() {
+        return Vec::new();
+    }
+    let response = request(access, ReadinessRequest::RestoreUnits(copies));
+    let describe = |(node, it): NodeFault| {
+        format!(
+            "failed to start {} on {node} again: {}",
+            it.subject, it.cause
+        )
+    };
+    let failures = faults_in(&response).into_iter().map(describe);
+    failures.chain(unchecked_nodes(&response)).collect()
+}
+
+pub(crate) fn faults_in(response: &ReadinessResponse) -> Vec<NodeFault> {
+    response
+        .iter()
+        .flat_map(|(node, result)| result.iter().flatten().map(|it| (node.clone(), it.clone())))
+        .collect()
 }
 
 /// Returns a sentence for each node that was not checked.

@@ -8,6 +8,7 @@ use crate::{
     change::{ChangeRequest, NewService, await_service, describe_failover, remove_service},
     cib::Cib,
     failure::Failure,
+    ops::readiness::{find_unit_copies, restore_unit_copies},
     reports::services::{ProblemReport, ServiceHealth, list_problems, list_services},
     shell::Shell,
     terms::{CrmExit, DateTime, span},
@@ -70,7 +71,7 @@ fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
         fstype,
     };
     let (statements, force) = (service.statements()?, shell.force);
-    let old = shell.access.cib()?;
+    let (old, units) = (shell.access.cib()?, service.units.clone());
     let change = ChangeRequest::AddService { service, force };
     let (new, notes) = change.try_on_copy(&mut *shell.access, old.clone())?;
     if !force && shell.access.live() {
@@ -81,6 +82,7 @@ fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
     if dry_run {
         return Ok(());
     }
+    let copies = find_unit_copies(&mut *shell.access, &units);
     shell.access.apply_patch(old.root(), new.root())?;
     shell.reload_unless_changed();
     if !shell.access.live() {
@@ -105,6 +107,9 @@ fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
                 .map(|it| agent_output::fetch_failure_output(&mut *shell.access, &context, it));
             shell.note(agent_output::as_text(&outputs.unwrap_or_default()).trim());
             take_back(shell, &name, (&old, &new))?;
+            for failure in restore_unit_copies(&mut *shell.access, copies) {
+                shell.warn(&failure);
+            }
             Err(failure.with_hint(format!("{name} was removed again; correct that and repeat the command, or keep it with --force")))
         }
         Err(failure) => Err(failure),

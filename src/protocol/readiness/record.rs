@@ -125,6 +125,10 @@ pub enum ReadinessRequest {
         #[serde(default)]
         device: Option<String>,
     },
+    /// Report the active ones among these units and their parts, as stray ones.
+    FindUnits(Vec<String>),
+    /// Start the units that [`Self::FindUnits`] has reported, once they are no resources any more.
+    RestoreUnits(Vec<NodeFault>),
 }
 
 /// Each node's faults, or why it was not checked.

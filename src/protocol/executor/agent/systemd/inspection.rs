@@ -47,6 +47,22 @@ pub async fn inspect_units(
     Ok(reports)
 }
 
+/// Returns the active ones among a unit and its parts.
+///
+/// # Errors
+/// Fails if systemd cannot be reached.
+pub async fn active_parts(agent_env: &AgentEnvironment, kind: &str) -> zbus::Result<Vec<String>> {
+    let manager = ManagerProxy::connect(agent_env).await?;
+    let parts = Parts::find(&manager, &unit_name(kind), |_| false).await?;
+    let mut active = Vec::new();
+    for part in parts.all.into_iter().filter(|it| !it.is_template()) {
+        if manager.unit(&part.name).await?.active_state().await? == "active" {
+            active.push(part.name);
+        }
+    }
+    Ok(active)
+}
+
 /// Returns the longest start and stop timeouts of a unit's services in microseconds, if it has any.
 ///
 /// # Errors

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::bus::{ManagerProxy, optional};
+use super::bus::{ManagerProxy, RETRY_DELAY, optional};
 use super::parts::{Parts, instance_template};
 use super::permit::{self, UnitFiles};
 use super::{AgentEnvironment, drop_in, is_inactive, is_valid_name, start_enabled, unit_name};
@@ -248,6 +248,31 @@ pub fn release(agent_env: &AgentEnvironment, kind: &str) -> io::Result<String> {
     })?;
     UnitFiles::new(agent_env, &unit).permit_by_hand()?;
     Ok(unit)
+}
+
+/// Starts a unit once its gate is gone, which may be never.
+///
+/// # Errors
+/// Fails if the unit does not become active.
+pub async fn start_ungated(agent_env: &AgentEnvironment, unit: &str) -> io::Result<()> {
+    while is_gated(unit) {
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    let start = async {
+        let manager = ManagerProxy::connect(agent_env).await?;
+        manager.reload().await?;
+        let _ = manager.reset_failed_unit(unit).await;
+        manager.start_unit(unit, "replace").await?;
+        let proxy = manager.unit(unit).await?;
+        while proxy.has_job().await? {
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        is_inactive(&proxy).await
+    };
+    match start.await.map_err(io::Error::other)? {
+        true => Err(io::Error::other(format!("see `systemctl status {unit}`"))),
+        false => Ok(()),
+    }
 }
 
 /// `texts` are the drop-ins by unit. Returns whether a file has changed.
