@@ -1,7 +1,10 @@
 //! Follows the systemd units in the configuration: gates them, so that only the cluster starts them,
 //! and records their own timeouts for the policy engine.
 
-use std::collections::BTreeSet;
+mod hand_starts;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -13,7 +16,7 @@ use crate::executor::agent::AgentEnvironment;
 use crate::executor::agent::systemd::unit_gate::ExclusiveUnits;
 use crate::executor::agent::systemd::{self, inspection, unit_gate};
 use crate::policy::facts::{self, unit_timeouts};
-use crate::raft::Raft;
+use crate::service::Service;
 use crate::terms::{AgentName, NodeId, Standard};
 use crate::xml::Element;
 use crate::{clock, coordinator, incidents};
@@ -29,6 +32,8 @@ struct Units {
     /// The agent types, as the resources name them.
     kinds: BTreeSet<String>,
     exclusive: ExclusiveUnits,
+    /// The units of the unmanaged resources among those, by resource.
+    unmanaged: BTreeMap<String, String>,
 }
 
 /// Returns the units that are gated on this node.
@@ -131,19 +136,24 @@ fn units_of(cib: &Cib, node: &str) -> Units {
                 false => all.scripts.insert(name),
             };
         } else {
-            all.elsewhere
-                .extend(is_owned_elsewhere(cib, rsc.xml_id.as_str(), node).then(|| name.clone()));
-            all.unmanaged.insert(name);
+            if ownership::owners_of(cib, rsc.xml_id.as_str()).any(|it| it.node() != node) {
+                all.elsewhere.insert(name.clone());
+            }
+            all.unmanaged.insert(name.clone());
+            units.unmanaged.insert(rsc.xml_id.to_string(), name);
         }
     }
     units
 }
 
 /// Runs for as long as the daemon does.
-pub(super) async fn run_loop(raft: Raft, me: NodeId, agent_env: AgentEnvironment, is_system: bool) {
+pub(super) async fn run_loop(service: Arc<Service>, is_system: bool) {
+    let (raft, me) = (service.raft.clone(), service.me);
+    let agent_env = service.executor.agent_environment().clone();
     if !agent_env.units.is_dir() {
         return;
     }
+    let unmanaged = hand_starts::spawn(service);
     let (mut states, gate) = (raft.watch(), spawn_gate(agent_env.clone(), is_system));
     // Asking systemd about every unit is too slow for each change of the configuration.
     let (mut known, mut timeouts, mut refresh_at) = (None, None, Mono(0));
@@ -163,6 +173,7 @@ pub(super) async fn run_loop(raft: Raft, me: NodeId, agent_env: AgentEnvironment
         if known.as_ref() != Some(&units) || Mono::now() >= refresh_at {
             refresh_at = Mono::now().plus(REFRESH_INTERVAL.as_millis() as u64 / 2);
             gate.send_replace(units.exclusive.clone());
+            unmanaged.send_replace(units.unmanaged.clone());
             timeouts = read_timeouts(&agent_env, &units.kinds).await;
             known = Some(units);
         }

@@ -79,12 +79,21 @@ def permits():
 
     # An unmanaged unit returns only where it ran.
     first.run("crm -w resource unmanage r0")
-    need("the note", lambda: first.succeeds("grep -r unmanaged /etc/systemd/system/app.service.d"))
+    need("the note", lambda: first.succeeds("grep -r Resumes /etc/systemd/system/app.service.d"))
     for host in second, first:
         host.crash()
         host.power_on()
         cluster.await_online()
     need("the unmanaged unit", lambda: active(cluster, "app") == ["host1"])
+
+    # Unless it has been started by hand elsewhere.
+    first.crash()
+    second.run("systemctl start app")
+    need("its probe", lambda: "host2" in second.output("crm resource status r0"), 30)
+    first.power_on()
+    cluster.await_online()
+    time.sleep(5)
+    assert active(cluster, "app") == ["host2"]
     first.run("crm -w resource manage r0")
 
     sh("ip link set host3 down")

@@ -17,7 +17,7 @@ use crate::{deliver, remote, result_writer};
 
 impl Service {
     /// Clears failures or, with `refresh`, the whole history, so that the resource is probed again.
-    pub(super) async fn cleanup(
+    pub(crate) async fn cleanup(
         &self,
         rsc: Option<&str>,
         node: Option<&str>,

@@ -43,6 +43,10 @@ impl RunningNode {
         let remote_connections = service.remote_connections.clone();
         // Not supervised: a failed check must not end the daemon.
         tokio::spawn(readiness::run_loop(Arc::clone(&service)));
+        if node.role().runs_resources() {
+            let service = Arc::clone(&service);
+            tokio::spawn(crate::managed_units::run_loop(service, paths.is_system()));
+        }
         let peer_listener = rpc::serve_peers(
             components.addresses.subscribe_peer_addresses(),
             &node.keys,
@@ -139,7 +143,6 @@ impl RunningNode {
             secrets::run_sync_loop(raft.clone(), peers.clone(), config.node, secrets_dir),
         );
         if node.role().runs_resources() {
-            let agent_env = executor.agent_environment().clone();
             let (states, name) = (raft.watch(), config.name.clone());
             executor.set_owner_lookup(move |rsc| {
                 crate::managed_units::is_owned_elsewhere(
@@ -148,12 +151,6 @@ impl RunningNode {
                     name.as_str(),
                 )
             });
-            tokio::spawn(crate::managed_units::run_loop(
-                raft.clone(),
-                config.node,
-                agent_env,
-                paths.is_system(),
-            ));
         }
         let recorder = crate::problems::Recorder {
             raft: raft.clone(),

@@ -22,9 +22,10 @@ pub const SYSTEM_UNITS: &str = "/etc/systemd/system";
 const FILE_NAME: &str = "50-systole-managed.conf";
 /// Exists while the daemon starts at boot.
 const DAEMON_LINK: &str = "/etc/systemd/system/multi-user.target.wants/systole.service";
-/// Marks the drop-in of an unmanaged unit that runs on this node.
-const ACTIVE_NOTE: &str =
-    "# It runs here while it is unmanaged, so the daemon starts it again after a boot.\n";
+/// The setting that names the resource's unit. systemd ignores those that begin with `X-`.
+const OWNER_KEY: &str = "X-SystoleOwner";
+/// Is set while an unmanaged unit runs on this node, so that the daemon starts it again after a boot.
+const RESUMES_KEY: &str = "X-SystoleResumes";
 
 /// The full names of the units in the configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +45,13 @@ pub struct ExclusiveUnits {
 
 fn path(directory: &Path, unit: &str) -> PathBuf {
     directory.join(format!("{unit}.d")).join(FILE_NAME)
+}
+
+/// Returns a setting of a unit's gate.
+fn setting(unit: &str, key: &str) -> Option<String> {
+    let text = fs::read_to_string(path(Path::new(SYSTEM_UNITS), unit)).ok()?;
+    let mut settings = text.lines().filter_map(|it| it.split_once('='));
+    settings.find(|it| it.0 == key).map(|it| it.1.to_owned())
 }
 
 /// Whether this unit needs a permit.
@@ -149,9 +157,8 @@ impl<'a> Gate<'a> {
             UnitFiles::new(agent_env, unit),
             units.unmanaged.contains(unit),
         );
-        let old = fs::read_to_string(path(Path::new(SYSTEM_UNITS), unit)).unwrap_or_default();
         let resumes = is_unmanaged
-            && old.contains(ACTIVE_NOTE)
+            && setting(unit, RESUMES_KEY).is_some()
             && !files.is_known()
             && !units.elsewhere.contains(unit);
         let (mut texts, mut is_starting) = (Vec::new(), false);
@@ -171,7 +178,7 @@ impl<'a> Gate<'a> {
                 && is_unmanaged
                 && (resumes || proxy.active_state().await? == "active")
             {
-                text += ACTIVE_NOTE;
+                text += &format!("{RESUMES_KEY}=true\n");
             }
             texts.push((part.name.clone(), text));
         }
@@ -205,7 +212,7 @@ fn text(unit: &str, permit: &Path, notices_departure: bool) -> String {
     format!(
         "# The cluster decides where this unit runs. To start it by hand, first run `crm resource unmanage`,\n\
          # or without quorum `systole release {unit}`. Systole removes this file with the resource.\n\
-         [Unit]\n{condition}\n"
+         [Unit]\n{condition}\n{OWNER_KEY}={unit}\n"
     )
 }
 
@@ -231,18 +238,9 @@ async fn write_gates(
 /// Fails if the unit is not a resource's, or if the permit cannot be written.
 pub fn release(agent_env: &AgentEnvironment, kind: &str) -> io::Result<String> {
     let name = unit_name(kind);
-    let gate =
-        is_valid_name(kind).then(|| fs::read_to_string(path(Path::new(SYSTEM_UNITS), &name)).ok());
-    // A part's drop-in names the unit whose permit it needs.
-    let owner = gate.flatten().and_then(|it| {
-        Some(
-            it.split_once("`systole release ")?
-                .1
-                .split_once('`')?
-                .0
-                .to_owned(),
-        )
-    });
+    let owner = is_valid_name(kind)
+        .then(|| setting(&name, OWNER_KEY))
+        .flatten();
     let unit = owner.ok_or_else(|| {
         io::Error::other(format!("the cluster does not control {name} on this node"))
     })?;
