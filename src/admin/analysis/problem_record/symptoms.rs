@@ -38,7 +38,8 @@ pub struct Observation {
     pub(super) states: BTreeMap<String, String>,
     /// The parts of each service, and the services on each node.
     pub(super) about: BTreeMap<String, Vec<String>>,
-    /// Whether a node is in standby, has shut down, or has its turn of maintenance.
+    /// Whether all resources are stopped on request, or a node is in standby, has shut down, or has its
+    /// turn of maintenance.
     pub(super) has_planned_work: bool,
 }
 
@@ -46,7 +47,10 @@ impl Observation {
     /// Analyses a CIB of a cluster that has quorum.
     pub fn of(cib: &Cib) -> Self {
         let facts = facts_of(cib);
-        let mut this = Self::default();
+        let mut this = Self {
+            has_planned_work: facts.options.stop_all_resources,
+            ..Self::default()
+        };
         for problem in current_problems(cib, &facts, None) {
             let Some((kind, subject)) = problem.class.clone() else {
                 continue;

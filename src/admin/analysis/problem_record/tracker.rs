@@ -41,6 +41,8 @@ pub struct ProblemTracker {
     known_failures: Option<BTreeSet<String>>,
     /// The services that each node has last run.
     last_about: BTreeMap<String, Vec<String>>,
+    /// Until when planned work excuses a symptom. What it has stopped needs a moment to begin its start.
+    excused_until: Mono,
 }
 
 /// The circumstances of an update.
@@ -65,13 +67,19 @@ impl Circumstances<'_> {
     }
 
     /// Returns how long a symptom must last to be a problem.
-    fn grace_ms(&self, subject: &str, kind: ProblemKind, seen: &Observation) -> u64 {
+    fn grace_ms(
+        &self,
+        subject: &str,
+        kind: ProblemKind,
+        seen: &Observation,
+        excused_until: Mono,
+    ) -> u64 {
         use ProblemKind::*;
         match kind {
             NoQuorum | Overlap | NodeLost | ServiceFailed | MaintenanceFailed => 0,
             NodeAbsent => 3 * PLANNED_MS,
             ServiceDown if seen.blocked.contains(subject) => OUTAGE_MS,
-            _ if seen.has_planned_work => PLANNED_MS,
+            _ if self.now < excused_until => PLANNED_MS,
             ServiceDown if self.is_busy => PLANNED_MS,
             ServiceDown | NodeDegraded => OUTAGE_MS,
             ServiceDegraded | NotReady => 30_000,
@@ -93,6 +101,9 @@ impl ProblemTracker {
         at: Circumstances<'_>,
     ) -> Vec<RecordedProblem> {
         let mut record = record.to_vec();
+        if seen.has_planned_work {
+            self.excused_until = at.now.plus(OUTAGE_MS);
+        }
         let failures = self.new_failures(seen);
         let open = record
             .iter()
@@ -173,7 +184,9 @@ impl ProblemTracker {
             // Before the history shows a failure of a service, its symptom may be planned work.
             let has_failed = is_down && seen.failures.contains_key(subject) && !at.is_busy;
             let is_due = |it: &&Symptom| {
-                has_failed || at.now.since(course.began) >= at.grace_ms(subject, it.kind, seen)
+                has_failed
+                    || at.now.since(course.began)
+                        >= at.grace_ms(subject, it.kind, seen, self.excused_until)
             };
             let first = failures.first().copied().or(symptom.filter(is_due));
             if !is_troubled && !course.is_over {
@@ -370,7 +383,7 @@ mod tests {
         let absent_for = |seconds| {
             run(2_000, move |second, seen, _| {
                 if second < seconds {
-                    seen.has_planned_work = true;
+                    seen.has_planned_work = second + 3 < seconds;
                     seen.symptoms
                         .insert("node h1".into(), symptom(ProblemKind::NodeAbsent));
                     seen.symptoms
