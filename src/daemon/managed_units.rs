@@ -16,8 +16,9 @@ use crate::executor::agent::AgentEnvironment;
 use crate::executor::agent::systemd::unit_gate::ExclusiveUnits;
 use crate::executor::agent::systemd::{self, inspection, unit_gate};
 use crate::policy::facts::{self, unit_timeouts};
+use crate::raft::Raft;
 use crate::service::Service;
-use crate::terms::{AgentName, NodeId, Standard};
+use crate::terms::{AgentName, NodeId, NodeName, RscId, Standard};
 use crate::xml::Element;
 use crate::{clock, coordinator, incidents};
 
@@ -41,10 +42,21 @@ pub(crate) fn exclusive_units(cib: &Cib, node: &str) -> ExclusiveUnits {
     units_of(cib, node).exclusive
 }
 
-/// Whether other nodes own a resource, and this one does not.
-pub(crate) fn is_owned_elsewhere(cib: &Cib, resource: &str, node: &str) -> bool {
-    let mut owners = ownership::owners_of(cib, resource).peekable();
-    owners.peek().is_some() && owners.all(|it| it.node() != node)
+/// Whether the cluster manages a resource with this unit, and only other nodes own it.
+pub(crate) async fn runs_elsewhere(
+    raft: Raft,
+    node: NodeName,
+    resource: RscId,
+    unit: String,
+) -> bool {
+    // A node that has just joined may be probed before it has applied the log.
+    let state = raft.barrier().await.unwrap_or_else(|_| raft.local());
+    let owners = Vec::from_iter(ownership::owners_of(&state.cib, resource.as_str()));
+    if owners.is_empty() || owners.iter().any(|it| it.node() == node.as_str()) {
+        return false;
+    }
+    let units = exclusive_units(&state.cib, node.as_str());
+    units.managed.contains(&unit) || units.scripts.contains(&unit)
 }
 
 /// Gates each set of units that is sent, which must be that of the current configuration.

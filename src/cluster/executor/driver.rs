@@ -173,9 +173,15 @@ impl Handle {
             .get_or_init(|| AttributeReader(Arc::new(move |name| Box::pin(read(name)))));
     }
 
-    /// Sets how to find out whether only other nodes own a resource.
+    /// Sets how to find out whether the cluster manages a resource and its unit, and only other nodes own it.
     #[doc(hidden)]
-    pub fn set_owner_lookup(&self, is_elsewhere: impl Fn(&RscId) -> bool + Send + Sync + 'static) {
+    pub fn set_owner_lookup(
+        &self,
+        is_elsewhere: impl Fn(RscId, String) -> futures_util::future::BoxFuture<'static, bool>
+        + Send
+        + Sync
+        + 'static,
+    ) {
         self.owners.set(is_elsewhere);
     }
 
@@ -561,7 +567,7 @@ impl ExecutorDriver {
         let unit =
             systemd::unit_of(&agent_env, &call.agent).map(|_| (self.units.clone(), call.clone()));
         let stray_stop = (self.owners.stop_for_stray_copy(&agent_env, &call))
-            .filter(|it| self.units.is_managed(&it.rsc) && !self.machine.is_isolated);
+            .filter(|_| !self.machine.is_isolated);
         let local = Arc::clone(&self.local);
         let attributes = self.attributes.get().cloned();
         let observed = local.begin_observation(&agent_env, &call, group.as_ref());
@@ -644,8 +650,8 @@ impl ExecutorDriver {
                             never = &mut watch_start => match never {},
                         };
                     }
-                    if let Some(call) = stray_stop {
-                        outcome = stray_copy::stop(&agent_env, call, outcome, stop).await;
+                    if let Some(stray_stop) = stray_stop {
+                        outcome = stray_stop.run(&agent_env, outcome, stop).await;
                     }
                     if let Some((_, call)) = &unit {
                         output = read_journal(&agent_env, call, &outcome).await;

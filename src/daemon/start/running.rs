@@ -143,13 +143,14 @@ impl RunningNode {
             secrets::run_sync_loop(raft.clone(), peers.clone(), config.node, secrets_dir),
         );
         if node.role().runs_resources() {
-            let (states, name) = (raft.watch(), config.name.clone());
-            executor.set_owner_lookup(move |rsc| {
-                crate::managed_units::is_owned_elsewhere(
-                    &states.borrow().cib,
-                    rsc.as_str(),
-                    name.as_str(),
-                )
+            let (raft, name) = (raft.clone(), config.name.clone());
+            executor.set_owner_lookup(move |rsc, unit| {
+                Box::pin(crate::managed_units::runs_elsewhere(
+                    raft.clone(),
+                    name.clone(),
+                    rsc,
+                    unit,
+                ))
             });
         }
         let recorder = crate::problems::Recorder {
