@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use systole_host::vip::RoutingDaemon;
+use systole_protocol::executor::agent::systemd::unit_gate::SYSTEM_UNITS;
 use systole_protocol::readiness::FaultKind;
 
 use super::fencing::missing_fence_device_warning;
@@ -247,6 +248,13 @@ pub(super) fn address(text: &str, bgp: Option<&str>) -> Result<String, Failure> 
     ))
 }
 
+/// Returns the real name of a service that this host knows by an alias, which ends when it is disabled.
+fn resolve_alias(kind: &str) -> Option<String> {
+    let link = std::fs::read_link(format!("{SYSTEM_UNITS}/{kind}.service")).ok()?;
+    let real = link.file_name()?.to_str()?.strip_suffix(".service")?;
+    (!real.ends_with('@')).then(|| real.to_owned())
+}
+
 fn unit(name: &str, check: Option<&str>) -> Result<String, Failure> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_.@-".contains(c);
     let kind = name.strip_suffix(".service").unwrap_or(name);
@@ -254,6 +262,7 @@ fn unit(name: &str, check: Option<&str>) -> Result<String, Failure> {
         return Err(mistake(format!("{name:?} is not the name of a unit"))
             .with_hint("write it as nginx.service"));
     }
+    let kind = resolve_alias(kind).unwrap_or_else(|| kind.to_owned());
     Ok(match check {
         Some(check) => format!(
             "systemd:{kind} op monitor interval=5s timeout=10s health-check={}",
