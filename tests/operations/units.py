@@ -14,6 +14,9 @@ UNITS = {
     "careless": "ExecStart=perl -e sleep\nExecStop=false",
     "launcher": "Type=oneshot\nRemainAfterExit=yes\nExecStart=setsid -f perl -e 'sleep 7777'\nExecStop=pkill -f 'sleep [7]777'",
     "forking": "ExecStart=sh -c 'sleep 86400 & exec sleep infinity'\nKillMode=process",
+    "switcher": "ExecStart=sh -c \"su - -c 'setsid -f sleep 5555'; exec perl -e sleep\"",
+    "wanted": "ExecStart=perl -e sleep",
+    "named": "ExecStart=perl -e sleep\nRestart=always\n[Install]\nAlias=alias.service",
     "main": "ExecStart=perl -e sleep\nTimeoutStartSec=3",
     "companion": "ExecStart=perl -e sleep\nRestart=always\n[Unit]\nBindsTo=main.service\nAfter=main.service\n[Install]\nWantedBy=multi-user.target",
     "exporter": "ExecStart=perl -e sleep\n[Unit]\nPartOf=main.service\n[Install]\nWantedBy=multi-user.target",
@@ -146,7 +149,28 @@ def handovers():
     return cluster
 
 
-CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts, handovers)}
+def escapes():
+    """A move takes along what `su` has started, what a target wants, and a unit whose alias is gone."""
+    cluster = build()
+    for host in cluster.hosts:
+        host.run(r"""rm -f /run/nologin; systemctl start systemd-logind; systemctl -q enable named; cd /etc/systemd/system
+            printf '[Unit]\nWants=wanted.service\n' >group.target; mkdir switcher.service.d
+            printf '[Service]\nSlice=apps.slice\nRestart=always\n' >switcher.service.d/override.conf""")
+    assert "systemd:named" in cluster.any.run("crm service add x --unit alias --dry-run")[1]
+    kinds = "switcher", "group.target", "alias"
+    cluster.load("".join(f"primitive r{n} systemd:{it} op monitor interval=5s\nlocation l{n} r{n} 100: host1\n" for n, it in enumerate(kinds)))
+    cluster.settle()
+    first = cluster.hosts[0]
+    assert "session-" in first.output("cat /proc/$(pgrep -f '^sleep 5555')/cgroup")
+    assert first.output("systemctl show --value -p Slice -p Restart switcher").split() == ["no", "apps-systole_switcher.slice"]
+    first.run("systemctl -q disable named; crm -F -w node standby host1")
+    assert not first.succeeds("pgrep -f '^sleep 5555'")
+    for unit in "switcher", "wanted", "named":
+        assert active(cluster, unit) in (["host2"], ["host3"]), unit
+    return cluster
+
+
+CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts, handovers, escapes)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())

@@ -12,6 +12,7 @@ pub mod inspection;
 mod parts;
 mod permit;
 pub mod script;
+mod sessions;
 mod site;
 mod state_changes;
 mod stop;
@@ -35,6 +36,8 @@ use parts::{Part, Parts};
 use permit::UnitFiles;
 #[doc(hidden)]
 pub use permit::was_permitted;
+#[doc(hidden)]
+pub use sessions::user_change_sessions;
 #[doc(hidden)]
 pub use site::{UnitSite, is_idle_program, kill_cgroup, runs_by_itself, unit_site};
 pub use state_changes::UnitChanges;

@@ -11,47 +11,64 @@ use std::{fs, io};
 use super::AgentEnvironment;
 use super::bus::{self, ManagerProxy};
 use super::parts::{Part, Parts};
+use super::sessions::timer_slack;
 
 pub(super) const TARGET: &str = "systole-resources.target";
 
 const TARGET_TEXT: &str = "[Unit]\nDescription=Cluster Controlled Units\n\
     Before=pacemaker.service pacemaker_remote.service systole.service systole-remote.service\n";
 
-fn path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
-    let directory = agent_env.units.join(format!("{unit}.d"));
-    directory.join("50-pacemaker.conf")
+const FILE_NAME: &str = "50-pacemaker.conf";
+/// Sorts after the administrator's drop-ins, whose settings it must override.
+const LAST_FILE_NAME: &str = "zzz-systole.conf";
+
+fn path(agent_env: &AgentEnvironment, unit: &str, file: &str) -> PathBuf {
+    agent_env.units.join(format!("{unit}.d")).join(file)
 }
 
 /// The cluster notices and recovers only a failure of the resource's own unit.
-fn text(Part { name, slice, .. }: &Part, is_own: bool) -> String {
-    let mut text = format!("[Unit]\nDescription=Cluster Controlled {name}\nBefore={TARGET}\n");
-    if name.ends_with(".service") {
-        text.push_str("\n[Service]\n");
-        text.extend(is_own.then_some("Restart=no\n"));
-        text.extend(slice.iter().map(|it| format!("Slice={it}\n")));
-    }
+fn service_text(Part { name, slice, .. }: &Part, is_own: bool) -> String {
+    let mut text = format!("[Service]\nTimerSlackNSec={}\n", timer_slack(name));
+    text.extend(is_own.then_some("Restart=no\n"));
+    text.extend(slice.iter().map(|it| format!("Slice={it}\n")));
     text
 }
 
-/// Returns the units that get a drop-in, and its text.
-fn texts(parts: &Parts) -> impl Iterator<Item = (&str, String)> {
-    parts.all.iter().enumerate().flat_map(|(at, part)| {
-        let slice = (part.slice.as_deref()).filter(|_| !part.slice_settings.is_empty());
-        let slice = slice.map(|it| (it, format!("[Slice]\n{}", part.slice_settings)));
-        std::iter::once((part.name.as_str(), text(part, at == 0))).chain(slice)
-    })
+/// Returns each drop-in's unit, file and text.
+fn files<'a>(agent_env: &AgentEnvironment, parts: &'a Parts) -> Vec<(&'a str, PathBuf, String)> {
+    let mut files = Vec::new();
+    let mut add = |unit: &'a str, file, text| files.push((unit, path(agent_env, unit, file), text));
+    for (at, part) in parts.all.iter().enumerate() {
+        let name = &part.name;
+        let text = format!("[Unit]\nDescription=Cluster Controlled {name}\nBefore={TARGET}\n");
+        add(name, FILE_NAME, text);
+        if name.ends_with(".service") {
+            add(name, LAST_FILE_NAME, service_text(part, at == 0));
+        }
+        if let Some(slice) = part
+            .slice
+            .as_ref()
+            .filter(|_| !part.slice_settings.is_empty())
+        {
+            add(
+                slice,
+                FILE_NAME,
+                format!("[Slice]\n{}", part.slice_settings),
+            );
+        }
+    }
+    files
 }
 
 pub(super) fn exists(agent_env: &AgentEnvironment, unit: &str) -> bool {
-    path(agent_env, unit).exists()
+    path(agent_env, unit, FILE_NAME).exists()
 }
 
 /// Writes the drop-ins of all parts, and the target. Returns whether a file has changed.
 pub(super) fn write(agent_env: &AgentEnvironment, parts: &Parts) -> bool {
     let target = (TARGET, agent_env.units.join(TARGET), TARGET_TEXT.to_owned());
-    let files = texts(parts).map(|(unit, text)| (unit, path(agent_env, unit), text));
     let mut has_changed = false;
-    for (unit, file, text) in files.chain([target]) {
+    for (unit, file, text) in files(agent_env, parts).into_iter().chain([target]) {
         has_changed |= replace(&file, &text, &parts.all[0].name).unwrap_or_else(|error| {
             tracing::error!(
                 path = %file.display(),
@@ -81,7 +98,7 @@ pub(super) fn replace(file: &Path, text: &str, unit: &str) -> io::Result<bool> {
 /// Removes the drop-ins of all parts. Returns whether there was one.
 pub(super) fn remove(agent_env: &AgentEnvironment, parts: &Parts) -> bool {
     let mut is_removed = false;
-    for file in texts(parts).map(|(unit, _)| path(agent_env, unit)) {
+    for (_, file, _) in files(agent_env, parts) {
         is_removed |= fs::remove_file(&file).is_ok();
         // The directory may contain other drop-ins.
         let _ = file.parent().map(fs::remove_dir);

@@ -1,5 +1,5 @@
-//! Finds the units that make up a resource: its own, those that are `PartOf` it or bound to it, and
-//! the sockets, timers and paths that activate one of them.
+//! Finds the units that make up a resource: its own, those that are `PartOf` it or bound to it, the
+//! daemons that only its target starts, and the sockets, timers and paths that activate one of them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -51,6 +51,10 @@ fn is_trigger(name: &str) -> bool {
 pub(super) struct Parts {
     /// The resource's own unit comes first.
     pub(super) all: Vec<Part>,
+    /// The real name of the resource's unit, if that is an alias. Disabling the unit removes the alias.
+    pub(super) real_name: Option<String>,
+    /// The slices of the templates whose instances are all parts.
+    pub(super) instance_slices: BTreeSet<String>,
     /// The ports on which systemd listens for them.
     pub(super) ports: BTreeSet<u16>,
     /// Whether a stop runs a command, which may end something outside the units.
@@ -85,7 +89,11 @@ impl Parts {
     ) -> zbus::Result<Self> {
         let mut parts = Self::only(unit);
         let mut known = BTreeSet::from([unit.to_owned()]);
-        known.extend(optional(manager.unit(unit).await?.names().await)?);
+        let own = manager.unit(unit).await?;
+        known.extend(optional(own.names().await)?);
+        if known.len() > 1 {
+            parts.real_name = Some(own.id().await?).filter(|it| it != unit);
+        }
         let (mut next, mut users) = (0, BTreeSet::new());
         while let Some(part) = parts.all.get(next).filter(|_| next < MAX_PARTS).cloned() {
             next += 1;
@@ -99,6 +107,7 @@ impl Parts {
             match part.name.rsplit_once('.') {
                 Some((_, "service")) => parts.read_service(next - 1, &proxy).await?,
                 Some((stem, "socket")) if parts.read_socket(stem, &proxy).await? => {}
+                Some((_, "target")) => related.extend(own_daemons(manager, &proxy, &known).await?),
                 _ if part.is_trigger() => related.extend(optional(proxy.triggers().await)?),
                 _ => {}
             }
@@ -135,6 +144,10 @@ impl Parts {
                 }
             }
         }
+        let slices = parts
+            .others()
+            .filter_map(|it| instance_slice(&it.name, &known));
+        parts.instance_slices = slices.collect();
         users.retain(|it| it.ends_with(".service") && !known.contains(it) && !is_foreign(it));
         // The instances of a socket's connections are covered through their template.
         let templates = Vec::from_iter(
@@ -201,10 +214,7 @@ impl Parts {
         if accepts {
             let stem = stem.split('@').next().unwrap_or(stem);
             let name = format!("{stem}@.service");
-            let slice = own_slice(
-                &format!("system-{}.slice", stem.replace('-', r"\x2d")),
-                &name,
-            );
+            let slice = own_slice(&template_slice(stem), &name);
             self.all.push(Part {
                 name,
                 slice,
@@ -215,19 +225,72 @@ impl Parts {
     }
 }
 
-/// Returns the template whose instances are all parts of this unit, as with Debian's `postgresql.service`.
-/// systemd knows only the instances that it has loaded.
-pub(super) fn instance_template(unit: &str) -> Option<String> {
-    let name = format!("{}@.service", unit.strip_suffix(".service")?);
+/// Returns the daemons that a target starts, and that nothing but the `known` units needs.
+async fn own_daemons(
+    manager: &ManagerProxy<'static>,
+    target: &UnitProxy<'_>,
+    known: &BTreeSet<String>,
+) -> zbus::Result<Vec<String>> {
+    let wanted = [
+        optional(target.wants().await)?,
+        optional(target.requires().await)?,
+    ]
+    .concat();
+    let mut daemons = Vec::new();
+    for name in wanted.into_iter().filter(|it| it.ends_with(".service")) {
+        let unit = manager.unit(&name).await?;
+        let users = [
+            optional(unit.wanted_by().await)?,
+            optional(unit.required_by().await)?,
+            optional(unit.triggered_by().await)?,
+        ];
+        if users.iter().flatten().all(|it| known.contains(it))
+            && unit.load_state().await? == "loaded"
+            && optional(unit.service().await?.kind().await)? != "oneshot"
+        {
+            daemons.push(name);
+        }
+    }
+    Ok(daemons)
+}
+
+/// Returns the units of which every instance of a template is a part.
+fn template_owners(template: &str) -> Vec<String> {
     let mut files = [
         SYSTEM_UNITS,
         "/usr/lib/systemd/system",
         "/lib/systemd/system",
     ]
     .into_iter();
-    let text = files.find_map(|it| std::fs::read_to_string(format!("{it}/{name}")).ok())?;
-    let mut owners = text.lines().filter_map(|it| it.strip_prefix("PartOf="));
-    owners.any(|it| it.trim() == unit).then_some(name)
+    let text = files.find_map(|it| std::fs::read_to_string(format!("{it}/{template}")).ok());
+    let lines = text.iter().flat_map(|it| it.lines());
+    let owners = lines.filter_map(|it| it.strip_prefix("PartOf="));
+    owners.map(|it| it.trim().to_owned()).collect()
+}
+
+/// Returns the template whose instances are all parts of this unit, as with Debian's `postgresql.service`.
+/// systemd knows only the instances that it has loaded.
+pub(super) fn instance_template(unit: &str) -> Option<String> {
+    let name = format!("{}@.service", unit.strip_suffix(".service")?);
+    template_owners(&name)
+        .iter()
+        .any(|it| it == unit)
+        .then_some(name)
+}
+
+/// Returns the slice of an instance and its siblings, if they are all parts of a `known` unit.
+fn instance_slice(instance: &str, known: &BTreeSet<String>) -> Option<String> {
+    let stem = instance.strip_suffix(".service")?.split_once('@')?.0;
+    let owners = template_owners(&format!("{stem}@.service"));
+    owners
+        .iter()
+        .any(|it| known.contains(it))
+        .then(|| template_slice(stem))
+}
+
+/// Returns the slice in which systemd runs the instances of a template.
+fn template_slice(stem: &str) -> String {
+    format!("system-{}.slice", stem.replace('-', r"\x2d"))
 }
 
 /// Returns the name of a service's own slice, inside the one that it would have without the cluster.

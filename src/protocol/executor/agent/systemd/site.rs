@@ -6,15 +6,17 @@ use std::path::Path;
 use super::parts::{Parts, SLICE_PREFIX, slice_cgroup};
 use super::permit::UnitFiles;
 use super::unit_gate::SYSTEM_UNITS;
-use super::{AgentEnvironment, drop_in, unit_of};
+use super::{AgentEnvironment, drop_in, sessions, unit_of};
 use crate::process::ControlGroup;
 use crate::terms::AgentName;
 
 /// The cgroups and ports of a unit and its parts.
 #[derive(Debug, Clone, Default)]
 pub struct UnitSite {
-    /// Their slices, and the cgroups of services that were started outside these.
+    /// Their slices and sessions, and the cgroups of services that were started outside these.
     pub cgroups: Vec<ControlGroup>,
+    /// The slices in which further instances of them would start.
+    pub instance_slices: Vec<ControlGroup>,
     /// The ports on which systemd listens for them.
     pub ports: BTreeSet<u16>,
     /// Whether a restart of a part leaves it in these cgroups.
@@ -23,6 +25,8 @@ pub struct UnitSite {
     pub has_outside_user: bool,
     /// Whether the unit is a socket, timer or path, whose service need not run.
     pub is_on_demand: bool,
+    /// Whether it or a part is a daemon.
+    pub has_daemon: bool,
     /// Whether it is a daemon whose stop runs no command.
     pub is_plain: bool,
 }
@@ -40,6 +44,9 @@ impl Parts {
         slices
             .chain(outside)
             .filter_map(|it| ControlGroup::find(&it))
+            .chain(sessions::opened_by(
+                self.all.iter().map(|it| it.name.as_str()),
+            ))
             .collect()
     }
 }
@@ -53,6 +60,10 @@ pub fn unit_site(agent_env: &AgentEnvironment, unit: &str) -> Option<UnitSite> {
     let own = parts.all.first()?;
     Some(UnitSite {
         cgroups: parts.cgroups(),
+        instance_slices: (parts.instance_slices.iter())
+            .filter_map(|it| ControlGroup::find(&slice_cgroup(it)))
+            .collect(),
+        has_daemon: parts.all.iter().any(|it| it.is_daemon),
         is_stable: services.all(|it| it.slice.as_deref().is_some_and(has_slice)),
         has_outside_user: parts.has_outside_user,
         is_on_demand: own.is_trigger(),

@@ -58,7 +58,12 @@ impl UnitAction<'_> {
                 _ => {}
             }
         }
-        let names = std::iter::once(self.unit).chain(others.iter().map(|it| it.name.as_str()));
+        let real_name = self
+            .stopping
+            .as_ref()
+            .and_then(|it| it.parts.real_name.as_deref());
+        let names = std::iter::once(self.unit).chain(real_name);
+        let names = names.chain(others.iter().map(|it| it.name.as_str()));
         end_all(manager, &Vec::from_iter(names)).await?;
         let Some(stopping) = &self.stopping else {
             return Ok(Outcome::done(0));
@@ -87,7 +92,13 @@ impl UnitAction<'_> {
         manager: &ManagerProxy<'static>,
         unit: &UnitProxy<'_>,
     ) -> zbus::Result<Stopping> {
-        let (parts, mut controllers) = (self.find_parts(manager).await?, Vec::new());
+        // A name that no longer loads leads to none of what runs.
+        let is_loaded = load_error(unit, self.unit).await?.is_none();
+        let parts = match self.files().parts().filter(|_| !is_loaded) {
+            Some(recorded) => recorded,
+            None => self.find_parts(manager).await?,
+        };
+        let mut controllers = Vec::new();
         for part in parts
             .all
             .iter()

@@ -333,8 +333,11 @@ impl Fixture {
     }
 
     fn drop_in(&self, unit: &str) -> Option<String> {
-        let file = self.dir.path().join(format!("{unit}.d/50-pacemaker.conf"));
-        std::fs::read_to_string(file).ok()
+        let files = std::fs::read_dir(self.dir.path().join(format!("{unit}.d"))).ok()?;
+        files
+            .flatten()
+            .map(|it| std::fs::read_to_string(it.path()).ok())
+            .collect()
     }
 }
 

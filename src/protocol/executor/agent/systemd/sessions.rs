@@ -1,0 +1,48 @@
+//! The login sessions that `su` and its relatives open. They move a service's processes out of its cgroup.
+//!
+//! Nothing links such a session to its origin once `su` has exited. So each managed service gets a timer
+//! slack of its own, which its processes inherit and PAM leaves alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+
+use crate::process::ControlGroup;
+
+/// Where logind describes its sessions.
+const SESSIONS: &str = "/run/systemd/sessions";
+
+/// Returns a service's timer slack in nanoseconds, a little above the default.
+pub(super) fn timer_slack(unit: &str) -> u32 {
+    let hash = (unit.bytes()).fold(0_u32, |hash, it| {
+        hash.wrapping_mul(31).wrapping_add(it.into())
+    });
+    50_001 + hash % 49_999
+}
+
+/// Returns the cgroups, relative to the root, of the sessions that run a command as another user.
+pub fn user_change_sessions() -> BTreeSet<String> {
+    let read = |entry: fs::DirEntry| {
+        // The other files are pipes.
+        let file = Some(entry.path()).filter(|it| it.extension().is_none())?;
+        let text = fs::read_to_string(file).ok()?;
+        let fields = BTreeMap::from_iter(text.lines().filter_map(|it| it.split_once('=')));
+        let program = fields.get("SERVICE")?.split('-').next()?;
+        let (user, scope) = (fields.get("UID")?, fields.get("SCOPE")?);
+        (["su", "sudo", "runuser"].contains(&program))
+            .then(|| format!("/user.slice/user-{user}.slice/{scope}"))
+    };
+    let entries = fs::read_dir(SESSIONS).into_iter().flatten().flatten();
+    entries.filter_map(read).collect()
+}
+
+/// Returns the sessions that these services have opened since the cluster started them.
+pub(super) fn opened_by<'a>(units: impl Iterator<Item = &'a str>) -> Vec<ControlGroup> {
+    let slacks = BTreeSet::from_iter(units.map(timer_slack));
+    let is_own = |pid: &i32| {
+        let text = fs::read_to_string(format!("/proc/{pid}/timerslack_ns")).unwrap_or_default();
+        text.trim().parse().is_ok_and(|it| slacks.contains(&it))
+    };
+    let all = user_change_sessions().into_iter();
+    let all = all.filter_map(|it| ControlGroup::find(&it));
+    all.filter(|it| it.all_pids().iter().any(is_own)).collect()
+}
