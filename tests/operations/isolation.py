@@ -168,6 +168,19 @@ def shared_storage(_):
     return cluster
 
 
+def neighbours(_):
+    """Another daemon's new child costs no service its short wait. A member that is not cut off can still save to one that is."""
+    cluster = Cluster(PREPARE + r"""; cd /etc/systemd/system
+        printf '[Service]\nExecStart=perl -e "fork or exec qw(sleep 60) while sleep 1"\n' >spawner.service
+        printf '[Service]\nExecStart=perl -e sleep\nExecStartPost=sleep 2\nExecStop=sh -c "sleep 1; redis-cli set last word >/mnt/saved"\n' >app.service
+        systemctl start spawner""")
+    assert "cuts it off" in cluster.any.run(f"{ADD} --unit app")[1]
+    old = await_isolation(cluster)
+    old.run(f"crm -w resource meta cache-unit2 set shared-storage true; sleep 2; {PARTITION}")
+    need("the stop", lambda: sh("cat /mnt/saved", check=False)[1].strip() == "OK", 30)
+    return cluster
+
+
 def cost(_):
     cluster = build()
     host = await_isolation(cluster)
@@ -188,7 +201,7 @@ def cost(_):
     return cluster
 
 
-CASES = {it.__name__: it for it in (long_save, killed, undisturbed, shared_storage)}
+CASES = {it.__name__: it for it in (long_save, killed, undisturbed, shared_storage, neighbours)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())

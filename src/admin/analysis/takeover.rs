@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::cib::Cib;
 use crate::cib::status::node_state::NodeState;
-use crate::coordinator::ownership::{self, Backstop, Exposure, LeaseExpiryAction, OwnershipEntry};
+use crate::coordinator::ownership::{
+    self, Backstop, Exposure, GATE_MARGIN_MS, LeaseExpiryAction, OwnershipEntry,
+};
 use crate::policy::facts::Facts;
 use crate::presence::Timing;
 use crate::rpc::ClusterStatus;
@@ -111,7 +113,11 @@ pub fn takeover_delays(
                 LeaseExpiryAction::Ignore => continue,
                 LeaseExpiryAction::Stop | LeaseExpiryAction::Demote => {
                     let budget = match it.isolation.ms() {
-                        Some(_) => TakeoverDelay::Isolation(lease_ms + it.wait_ms()),
+                        Some(..=GATE_MARGIN_MS) => {
+                            TakeoverDelay::Isolation(lease_ms + it.wait_ms())
+                        }
+                        // It waits for the stop of a resource that uses it.
+                        Some(_) => TakeoverDelay::Budget(lease_ms + it.wait_ms()),
                         None => TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms + it.budget_ms)),
                     };
                     watchdog

@@ -16,8 +16,8 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::executor::agent::systemd;
 use crate::process::ControlGroup;
 
-/// Where logind describes its sessions.
-const SESSIONS: &str = "/run/systemd/sessions";
+/// The beginnings of the names of units whose processes come and go with the mail, such as an alert's.
+const MAIL_UNITS: [&str; 4] = ["exim", "nullmailer", "postfix", "sendmail"];
 
 /// The unit of times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: u64 = 100;
@@ -109,14 +109,16 @@ impl ProcessTable {
     }
 
     /// Returns what was created at or after `since`, or `None` if `/proc` cannot be listed.
-    /// `is_starting` is called with each component of a process's cgroup path.
+    /// `is_starting` is called with each component of a process's cgroup path. `has_daemon` says that
+    /// systemd supervises the service's own server.
     pub(super) fn newcomers(
         &mut self,
         since: Ticks,
+        has_daemon: bool,
         is_starting: impl Fn(&str) -> bool,
     ) -> Option<Newcomers> {
         let previous = std::mem::take(&mut self.started);
-        let mut found = Newcomers::default();
+        let (mut found, sessions) = (Newcomers::default(), systemd::user_change_sessions());
         for entry in fs::read_dir(&self.root).ok()?.flatten() {
             let Some(pid) = entry.file_name().to_str().and_then(|it| it.parse().ok()) else {
                 continue;
@@ -142,27 +144,30 @@ impl ProcessTable {
                 continue;
             }
             let unit = cgroup.rsplit('/').next().unwrap_or_default();
-            match unit
-                .strip_prefix("session-")
-                .and_then(|it| it.strip_suffix(".scope"))
+            if sessions.contains(&cgroup) {
+                found.sessions.insert(cgroup);
+            // In any other session, a user works in a shell.
+            } else if !unit.starts_with("session-")
+                && !MAIL_UNITS.iter().any(|it| unit.starts_with(it))
             {
-                Some(id) if changes_user(&Path::new(SESSIONS).join(id)) => {
-                    found.sessions.extend([cgroup])
-                }
-                // Someone has logged in, or works in a shell.
-                Some(_) => {}
-                None => found.outsiders.extend(
-                    self.process(pid)
-                        .filter(|it| !self.is_explained(it, since, &cgroup)),
-                ),
+                let is_explained = |it: &Process| self.is_explained(it, since, &cgroup, has_daemon);
+                found
+                    .outsiders
+                    .extend(self.process(pid).filter(|it| !is_explained(it)));
             }
         }
         Some(found)
     }
 
     /// Whether a new process would exist without the start. One that a supervisor has spawned may
-    /// be the starting service itself.
-    fn is_explained(&self, process: &Process, since: Ticks, cgroup: &str) -> bool {
+    /// be the starting service itself, unless that `has_daemon`.
+    fn is_explained(
+        &self,
+        process: &Process,
+        since: Ticks,
+        cgroup: &str,
+        has_daemon: bool,
+    ) -> bool {
         let parent = |it: &Process| {
             self.process(it.parent)
                 .filter(|parent| parent.pid != it.pid)
@@ -176,7 +181,9 @@ impl ProcessTable {
             1 => systemd::runs_by_itself(cgroup),
             // Kernel workers are transient. Other kernel threads, such as nfsd, are services.
             _ if first.name.starts_with("kworker") => true,
-            _ => parent(first).is_some_and(|it| first.name.starts_with(&it.name)),
+            _ => parent(first).is_some_and(|it| {
+                first.name.starts_with(&it.name) || has_daemon && it.name != "kthreadd"
+            }),
         }
     }
 
@@ -226,18 +233,4 @@ pub(super) struct Survey {
     pub(super) has_server: bool,
     /// The cgroups of the containers that podman runs for the resource.
     pub(super) containers: Vec<ControlGroup>,
-}
-
-/// Whether the session with this file is that of a program which runs a command as another user.
-fn changes_user(session: &Path) -> bool {
-    let text = fs::read_to_string(session).unwrap_or_default();
-    let mut services = text.lines().filter_map(|it| it.strip_prefix("SERVICE="));
-    services.any(|it| ["su", "sudo", "runuser"].contains(&it.split('-').next().unwrap_or(it)))
-}
-
-/// Whether an agent may have left its service in a session.
-pub(super) fn has_sessions() -> bool {
-    let mut sessions = fs::read_dir(SESSIONS).into_iter().flatten().flatten();
-    // The other files are pipes.
-    sessions.any(|it| it.path().extension().is_none() && changes_user(&it.path()))
 }

@@ -10,15 +10,22 @@ use systole_host::net::gate::{Endpoint, Exposure};
 use systole_host::vip::list;
 
 use super::agent::{AgentEnvironment, systemd};
-use super::containment::{self, Process, ProcessTable, Survey, Ticks};
+use super::containment::{Newcomers, Process, ProcessTable, Survey, Ticks};
 use super::reach;
 use super::types::{Invocation, Outcome};
 use crate::clock::Mono;
 use crate::process::ControlGroup;
 use crate::terms::{ExecStatus, RscId, Verb};
 
-/// What the gate must cover to cut a resource off, or why that would not be enough.
-type Footprint = Result<Arc<[Endpoint]>, Exposure>;
+/// What the gate must cover to cut a resource off.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Footprint {
+    /// Those that are known.
+    pub endpoints: Arc<[Endpoint]>,
+    /// Why covering them would not be enough.
+    pub exposure: Option<Exposure>,
+}
+
 /// The footprints of the local resources, as far as they are known.
 pub type Footprints = BTreeMap<RscId, Footprint>;
 
@@ -153,13 +160,17 @@ impl LocalResourceTracker {
     pub fn take_footprints(&self) -> Option<Footprints> {
         let mut state = self.state();
         std::mem::take(&mut state.has_new_footprints).then(|| {
-            let known = state
-                .is_whole
-                .iter()
-                .filter_map(|(rsc, is_whole)| match is_whole {
-                    true => Some((rsc.clone(), state.reach.get(rsc)?.0.clone())),
-                    false => Some((rsc.clone(), Err(Exposure::OutsideCgroup))),
-                });
+            let known = state.is_whole.iter().filter_map(|(rsc, is_whole)| {
+                let seen = state.reach.get(rsc).map(|it| it.0.clone());
+                let footprint = match is_whole {
+                    true => seen?,
+                    false => Footprint {
+                        exposure: Some(Exposure::OutsideCgroup),
+                        ..seen.unwrap_or_default()
+                    },
+                };
+                Some((rsc.clone(), footprint))
+            });
             known.filter(|it| state.may_run.contains(&it.0)).collect()
         })
     }
@@ -267,8 +278,12 @@ impl LocalResourceTracker {
             && !call.is_recurring()
         {
             let endpoints = list::endpoints_of(&call.agent, &call.params);
+            let footprint = Footprint {
+                exposure: endpoints.is_none().then_some(Exposure::OwnNetwork),
+                endpoints: endpoints.unwrap_or_default(),
+            };
             let mut state = self.state();
-            state.set_reach(&call.rsc, endpoints.ok_or(Exposure::OwnNetwork), Mono(0));
+            state.set_reach(&call.rsc, footprint, Mono(0));
             state.set_whole(&call.rsc, true);
         }
         observation
@@ -320,14 +335,18 @@ impl LocalResourceTracker {
         }
     }
 
-    /// Lets the gate cover a unit that is still starting, if its stop could end nothing elsewhere.
+    /// Lets the gate cover a daemon that is still starting, if its stop could end nothing elsewhere.
     pub(super) fn observe_slow_start(&self, agent_env: &AgentEnvironment, call: &CallObservation) {
         let site = Site::of(agent_env, call);
-        if site.unit.as_ref().is_some_and(|it| it.is_plain) {
+        if let Some(unit) = site.unit.as_ref().filter(|it| it.has_daemon) {
             self.measure_reach(&call.rsc, &site);
             let mut state = self.state();
             let survey = state.processes.survey(&site.cgroups);
-            state.set_whole(&call.rsc, survey.has_server && !survey.hides_service);
+            let is_alone = |it: Newcomers| it.outsiders.is_empty();
+            let is_whole = survey.has_server
+                && !survey.hides_service
+                && (unit.is_plain || state.find_newcomers(call, &site).is_some_and(is_alone));
+            state.set_whole(&call.rsc, is_whole);
         }
     }
 
@@ -342,9 +361,10 @@ impl LocalResourceTracker {
         let containers = ProcessTable::default().survey(&site.cgroups).containers;
         let cgroups = [site.cgroups.clone(), site.sessions(), containers].concat();
         let (began, last) = (Mono::now(), self.state().reach.get(rsc).cloned());
-        let (is_unix_only, due) = match last.filter(|it| began < it.1) {
-            Some((footprint, due)) => {
-                (footprint.map(|it| it.contains(&Endpoint::UnixSockets)), due)
+        let (examined, due) = match last.filter(|it| began < it.1) {
+            Some((last, due)) => {
+                let is_unix_only = last.endpoints.contains(&Endpoint::UnixSockets);
+                (last.exposure.map_or(Ok(is_unix_only), Err), due)
             }
             None => {
                 let pids = Vec::from_iter(cgroups.iter().flat_map(ControlGroup::all_pids));
@@ -354,22 +374,15 @@ impl LocalResourceTracker {
                 )
             }
         };
-        let ports = site
-            .unit
-            .iter()
-            .flat_map(|it| &it.ports)
-            .map(|it| Endpoint::Port(*it));
-        let ids = cgroups
-            .iter()
-            .filter_map(|it| it.id().map(Endpoint::Cgroup));
-        let is_used = site.unit.as_ref().is_some_and(|it| it.has_outside_user);
-        let footprint = is_unix_only.and_then(|it| match is_used {
-            true => Err(Exposure::OutsideCgroup),
-            false => Ok(ids
-                .chain(ports)
-                .chain(it.then_some(Endpoint::UnixSockets))
-                .collect()),
-        });
+        let unit = site.unit.clone().unwrap_or_default();
+        let ids = (cgroups.iter().chain(&unit.instance_slices)).filter_map(ControlGroup::id);
+        let footprint = Footprint {
+            endpoints: (ids.map(Endpoint::Cgroup))
+                .chain(unit.ports.into_iter().map(Endpoint::Port))
+                .chain((examined == Ok(true)).then_some(Endpoint::UnixSockets))
+                .collect(),
+            exposure: (examined.err()).or(unit.has_outside_user.then_some(Exposure::OutsideCgroup)),
+        };
         self.state().set_reach(rsc, footprint, due);
     }
 
@@ -424,23 +437,28 @@ impl State {
         self.has_new_footprints |= self.is_whole.insert(rsc.clone(), is_whole) != Some(is_whole);
     }
 
-    fn examine_start(&mut self, call: &CallObservation, site: &Site) {
-        site.set_verdict(false);
-        self.evidence
-            .insert(call.rsc.clone(), ContainmentEvidence::Escaped);
-        let own = [
-            site.cgroups.clone(),
-            self.processes.survey(&site.cgroups).containers,
-        ]
-        .concat();
+    /// Returns what has appeared outside a resource's cgroups since its start began.
+    fn find_newcomers(&mut self, call: &CallObservation, site: &Site) -> Option<Newcomers> {
+        let survey = self.processes.survey(&site.cgroups);
+        let has_daemon = survey.has_server && site.unit.as_ref().is_some_and(|it| it.has_daemon);
+        let own = [site.cgroups.clone(), survey.containers].concat();
         let is_starting = |name: &str| {
             self.start_ends
                 .get(name)
                 .is_some_and(|end| *end >= call.began)
                 || !name.is_empty() && own.iter().any(|it| it.path().ends_with(name))
         };
-        let newcomers = (site.has_service() || containment::has_sessions())
-            .then(|| self.processes.newcomers(call.began, is_starting))
+        self.processes
+            .newcomers(call.began, has_daemon, is_starting)
+    }
+
+    fn examine_start(&mut self, call: &CallObservation, site: &Site) {
+        site.set_verdict(false);
+        self.evidence
+            .insert(call.rsc.clone(), ContainmentEvidence::Escaped);
+        // An agent may have left its service in a session.
+        let newcomers = (site.has_service() || !systemd::user_change_sessions().is_empty())
+            .then(|| self.find_newcomers(call, site))
             .flatten();
         if let Some(found) = &newcomers {
             let sessions = String::from_iter(found.sessions.iter().map(|it| format!("{it}\n")));

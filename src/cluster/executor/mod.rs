@@ -30,7 +30,7 @@ pub use systole_protocol::executor::{
 };
 
 #[doc(hidden)]
-pub use local::Footprints;
+pub use local::{Footprint, Footprints};
 pub use machine::{Machine, Now};
 pub use output_store::AgentOutputStore;
 #[doc(hidden)]

@@ -189,6 +189,17 @@ impl StopRules {
             .is_some_and(|it| it.is_isolable() && !it.uses_storage)
     }
 
+    /// Returns the resources that stop before this one, directly or not.
+    #[doc(hidden)]
+    pub fn users_of<'a>(&'a self, resource: &'a RscId) -> BTreeSet<&'a str> {
+        let (mut users, mut open) = (BTreeSet::new(), vec![resource.base()]);
+        while let Some(id) = open.pop() {
+            let before = self.rules.get(id).into_iter().flat_map(|it| &it.after);
+            open.extend(before.map(RscId::as_str).filter(|it| users.insert(*it)));
+        }
+        users
+    }
+
     pub(super) fn is_address(&self, resource: &RscId) -> bool {
         self.rules
             .get(resource.base())

@@ -13,7 +13,7 @@ use super::GuardMessage;
 use super::watch::GateTarget;
 use crate::clock::Mono;
 use crate::coordinator::ownership::{Exposure, Isolation};
-use crate::executor::Footprints;
+use crate::executor::{Footprint, Footprints};
 use crate::node::stop_rules::{LocalIsolation, StopRules};
 use crate::seeded::{Bug, seeded};
 use crate::terms::RscId;
@@ -33,14 +33,13 @@ impl IsolationReport {
     /// Combines the report with what the executor has found.
     pub(crate) fn verdicts(&self, footprints: &Footprints) -> LocalIsolation {
         let verdicts = footprints.iter().map(|(rsc, footprint)| {
-            let verdict = match footprint {
-                Err(exposure) => Isolation::Exposed(*exposure),
-                Ok(it) if self.covered.contains(rsc) => match it.contains(&Endpoint::UnixSockets) {
-                    true => Isolation::Exposed(Exposure::LocalProxy),
-                    false => Isolation::After(0),
-                },
-                Ok(_) if self.has_failed => Isolation::Exposed(Exposure::NoGate),
-                Ok(_) => Isolation::Unknown,
+            let is_unix_only = footprint.endpoints.contains(&Endpoint::UnixSockets);
+            let verdict = match (footprint.exposure, self.covered.contains(rsc)) {
+                (Some(exposure), _) => Isolation::Exposed(exposure),
+                (None, true) if is_unix_only => Isolation::Exposed(Exposure::LocalProxy),
+                (None, true) => Isolation::After(0),
+                (None, false) if self.has_failed => Isolation::Exposed(Exposure::NoGate),
+                (None, false) => Isolation::Unknown,
             };
             (rsc.clone(), verdict)
         });
@@ -53,8 +52,28 @@ pub(crate) type Coverage = BTreeMap<RscId, Arc<[Endpoint]>>;
 
 /// Returns what a daemon asks its guard to cover.
 pub(crate) fn wanted_coverage(footprints: &Footprints, rules: &StopRules) -> Coverage {
-    let wanted = footprints.iter().filter(|it| rules.isolates(it.0));
-    (wanted.filter_map(|(rsc, it)| Some((rsc.clone(), it.clone().ok()?)))).collect()
+    let (wanted, others): (Vec<_>, Vec<_>) =
+        (footprints.iter()).partition(|(rsc, it)| it.exposure.is_none() && rules.isolates(rsc));
+    let others = Vec::from_iter(others.into_iter().filter(|it| !it.1.endpoints.is_empty()));
+    let cover = |(rsc, footprint): (&RscId, &Footprint)| {
+        // Its recovery waits for the stops of its users, which may need it to save their data.
+        let users = match others.is_empty() {
+            true => BTreeSet::new(),
+            false => rules.users_of(rsc),
+        };
+        let users = others.iter().filter(|it| users.contains(it.0.base()));
+        let users = users
+            .flat_map(|it| it.1.endpoints.iter())
+            .filter_map(|it| match it {
+                Endpoint::Cgroup(id) => Some(Endpoint::LocalUser(*id)),
+                _ => None,
+            });
+        (
+            rsc.clone(),
+            footprint.endpoints.iter().copied().chain(users).collect(),
+        )
+    };
+    wanted.into_iter().map(cover).collect()
 }
 
 /// What the stop plan says about a resource that may be running and must stop without a lease.

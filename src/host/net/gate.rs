@@ -60,6 +60,8 @@ pub enum Endpoint {
     Cgroup(u64),
     /// A local TCP and UDP port.
     Port(u16),
+    /// A cgroup that is not cut off, and may still use what is.
+    LocalUser(u64),
     /// Unix sockets that are the only way to reach a service. No rule covers them.
     UnixSockets,
 }

@@ -183,7 +183,7 @@ fn real_process_table_lists_a_new_child() {
         .unwrap();
     let mut is_listed = |since| {
         let seen = std::cell::Cell::new(false);
-        table.newcomers(since, |_| seen.replace(true));
+        table.newcomers(since, false, |_| seen.replace(true));
         seen.get()
     };
     let found = [began, began.plus_seconds(600)].map(&mut is_listed);

@@ -7,7 +7,7 @@ use systole_host::net::gate::Endpoint;
 use super::super::workload::Containment;
 use super::super::world::World;
 use crate::coordinator::ownership::{self, Exposure};
-use crate::executor::Footprints;
+use crate::executor::{Footprint, Footprints};
 use crate::guard::{GuardMessage, GuardState, wanted_coverage};
 use crate::node::Event;
 use crate::runtime::stable_hash;
@@ -41,14 +41,14 @@ impl World {
         else {
             return;
         };
-        let footprint = |rsc: &RscId| match self.workload.containment(rsc.as_str()) {
-            Containment::External => Err(Exposure::OutsideCgroup),
-            _ if ["alpha", "s1"].contains(&rsc.as_str())
-                && (self.now / STORAGE_PERIOD_MS).is_multiple_of(3) =>
-            {
-                Err(Exposure::SharedStorage)
-            }
-            _ => Ok([Endpoint::Cgroup(stable_hash(rsc.as_str().bytes()))].into()),
+        let footprint = |rsc: &RscId| Footprint {
+            endpoints: [Endpoint::Cgroup(stable_hash(rsc.as_str().bytes()))].into(),
+            exposure: match self.workload.containment(rsc.as_str()) {
+                Containment::External => Some(Exposure::OutsideCgroup),
+                _ => (["alpha", "s1"].contains(&rsc.as_str())
+                    && (self.now / STORAGE_PERIOD_MS).is_multiple_of(3))
+                .then_some(Exposure::SharedStorage),
+            },
         };
         let footprints =
             Footprints::from_iter(daemon.may_run.iter().map(|it| (it.clone(), footprint(it))));

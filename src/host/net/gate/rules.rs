@@ -92,6 +92,10 @@ const OWN_CGROUP: Set = Set {
     name: "own",
     ..CGROUPS
 };
+const LOCAL_USERS: Set = Set {
+    name: "users",
+    ..CGROUPS
+};
 /// The cgroup of the host's daemons.
 const DAEMONS: Set = Set {
     name: "daemons",
@@ -105,9 +109,8 @@ impl Set {
             (Endpoint::Address(IpAddr::V4(ip)), IPV4) => Some(ip.octets().into()),
             (Endpoint::Address(IpAddr::V6(ip)), IPV6) => Some(ip.octets().into()),
             (Endpoint::Port(port), PORTS) => Some(port.to_be_bytes().into()),
-            (Endpoint::Cgroup(id), CGROUPS | OWN_CGROUP | DAEMONS) => {
-                Some(cgroup_match::key(*id).into())
-            }
+            (Endpoint::Cgroup(id), CGROUPS | OWN_CGROUP | DAEMONS)
+            | (Endpoint::LocalUser(id), LOCAL_USERS) => Some(cgroup_match::key(*id).into()),
             _ => None,
         };
         endpoints.iter().filter_map(key).collect()
@@ -119,7 +122,7 @@ pub(super) fn endpoint_sets(family: Family, lease: GateLease) -> &'static [Set] 
     match (family, lease) {
         (Family::ARP, _) => &[IPV4],
         (_, GateLease::Short) => &[IPV4, IPV6],
-        (_, GateLease::Run) => &[IPV4, IPV6, CGROUPS, PORTS],
+        (_, GateLease::Run) => &[IPV4, IPV6, CGROUPS, LOCAL_USERS, PORTS],
     }
 }
 
@@ -345,6 +348,7 @@ fn add_service_chains(inet: &mut Table<'_>) {
     let by_party = |if_service, if_daemon| {
         by_cgroup(CGROUPS, if_service)
             .chain(by_cgroup(OWN_CGROUP, accept()))
+            .chain(by_cgroup(LOCAL_USERS, accept()))
             .chain(by_cgroup(DAEMONS, if_daemon))
     };
     inet.add_chain("from_service", None, [set_priority(FROM_SERVICE)]);
