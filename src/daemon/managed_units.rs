@@ -4,7 +4,6 @@
 mod hand_starts;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -17,7 +16,6 @@ use crate::executor::agent::systemd::unit_gate::ExclusiveUnits;
 use crate::executor::agent::systemd::{self, inspection, unit_gate};
 use crate::policy::facts::{self, unit_timeouts};
 use crate::raft::Raft;
-use crate::service::Service;
 use crate::terms::{AgentName, NodeId, NodeName, RscId, Standard};
 use crate::xml::Element;
 use crate::{clock, coordinator, incidents};
@@ -158,14 +156,18 @@ fn units_of(cib: &Cib, node: &str) -> Units {
     units
 }
 
-/// Runs for as long as the daemon does.
-pub(super) async fn run_loop(service: Arc<Service>, is_system: bool) {
-    let (raft, me) = (service.raft.clone(), service.me);
-    let agent_env = service.executor.agent_environment().clone();
+/// Runs for as long as the daemon does. `probe` has a resource probed on all nodes, or returns false.
+pub(super) async fn run_loop<F: Future<Output = bool> + Send>(
+    raft: Raft,
+    me: NodeId,
+    agent_env: AgentEnvironment,
+    is_system: bool,
+    probe: impl Fn(String) -> F + Send + Sync + 'static,
+) {
     if !agent_env.units.is_dir() {
         return;
     }
-    let unmanaged = hand_starts::spawn(service);
+    let unmanaged = hand_starts::spawn(raft.clone(), me, agent_env.clone(), probe);
     let (mut states, gate) = (raft.watch(), spawn_gate(agent_env.clone(), is_system));
     // Asking systemd about every unit is too slow for each change of the configuration.
     let (mut known, mut timeouts, mut refresh_at) = (None, None, Mono(0));

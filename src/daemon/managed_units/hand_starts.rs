@@ -2,7 +2,6 @@
 //! ran before would start it again after a boot.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -10,8 +9,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::cib::Cib;
 use crate::coordinator::{self, ownership};
-use crate::executor::agent::systemd::inspection;
-use crate::service::Service;
+use crate::executor::agent::{AgentEnvironment, systemd::inspection};
+use crate::raft::Raft;
 use crate::terms::NodeId;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -28,7 +27,12 @@ fn counts_as_stopped(cib: &Cib, resource: &str, me: NodeId) -> bool {
 }
 
 /// Watches each set of units that is sent, by resource.
-pub(super) fn spawn(service: Arc<Service>) -> watch::Sender<BTreeMap<String, String>> {
+pub(super) fn spawn<F: Future<Output = bool> + Send>(
+    raft: Raft,
+    me: NodeId,
+    agent_env: AgentEnvironment,
+    probe: impl Fn(String) -> F + Send + Sync + 'static,
+) -> watch::Sender<BTreeMap<String, String>> {
     let (sender, mut sets) = watch::channel(BTreeMap::<String, String>::new());
     tokio::spawn(async move {
         // A probe may disagree, so each start gets one.
@@ -37,15 +41,13 @@ pub(super) fn spawn(service: Arc<Service>) -> watch::Sender<BTreeMap<String, Str
             let (units, began) = (sets.borrow_and_update().clone(), Instant::now());
             probed.retain(|it| units.contains_key(it));
             for (resource, unit) in &units {
-                if !counts_as_stopped(&service.raft.local().cib, resource, service.me) {
+                if !counts_as_stopped(&raft.local().cib, resource, me) {
                     continue;
                 }
-                let active = inspection::active_parts(service.executor.agent_environment(), unit);
+                let active = inspection::active_parts(&agent_env, unit);
                 if active.await.unwrap_or_default().is_empty() {
                     probed.remove(resource);
-                } else if !probed.contains(resource)
-                    && service.cleanup(Some(resource), None, true).await.is_ok()
-                {
+                } else if !probed.contains(resource) && probe(resource.clone()).await {
                     probed.insert(resource.clone());
                 }
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::scenario::{Profile, Scenario};
-use crate::{cib::Cib, node::loss_timeout_ms};
+use crate::{cib::Cib, node::loss_timeout_ms, presence::Timing};
 
 /// The name of the remote node and of its connection resource.
 pub(super) const REMOTE_NODE: &str = "r1";
@@ -215,7 +215,7 @@ impl Workload {
         };
         let address_lease = (self.address_lease_ms).map(|ms| ("address-lease", format!("{ms}ms")));
         // Setting it ends the short lease of independent addresses.
-        let default_ms = loss_timeout_ms(&Cib::empty(), &super::node::LEASE_TIMING);
+        let default_ms = loss_timeout_ms(&Cib::empty(), &Timing::NORMAL);
         let loss_timeout = (self.loss_timeout_ms != default_ms)
             .then(|| ("node-loss-timeout", format!("{}ms", self.loss_timeout_ms)));
         let has_watchdog = self.fencing == Fencing::Watchdog;

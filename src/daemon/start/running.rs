@@ -45,7 +45,19 @@ impl RunningNode {
         tokio::spawn(readiness::run_loop(Arc::clone(&service)));
         if node.role().runs_resources() {
             let service = Arc::clone(&service);
-            tokio::spawn(crate::managed_units::run_loop(service, paths.is_system()));
+            let agent_env = service.executor.agent_environment().clone();
+            let probe = move |resource: String| {
+                let service = Arc::clone(&service);
+                async move { service.cleanup(Some(&resource), None, true).await.is_ok() }
+            };
+            let (raft, is_system) = (raft.clone(), paths.is_system());
+            tokio::spawn(crate::managed_units::run_loop(
+                raft,
+                config.node,
+                agent_env,
+                is_system,
+                probe,
+            ));
         }
         let peer_listener = rpc::serve_peers(
             components.addresses.subscribe_peer_addresses(),
