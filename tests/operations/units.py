@@ -137,8 +137,10 @@ def handovers():
     code, text = cluster.any.run("crm service add shop --unit main --check /bin/false", check=False)
     assert code and active(cluster, "main") == active(cluster, "companion") == ["host2", "host3"], text
 
-    cluster.any.run("crm service add shop --unit main --ip 192.0.2.100/24 && crm -w resource unmanage shop")
-    host = next(it for it in cluster.hosts if it.succeeds("systemctl is-active main"))
+    cluster.hosts[1].run("systemctl stop main")
+    host = cluster.hosts[2]
+    assert "serves on host3" in cluster.any.run("crm service add shop --unit main --ip 192.0.2.100/24")[1]
+    host.run("crm -w resource unmanage shop")
     process = host.output("systemctl show -p MainPID main")
     host.run("crm -w service remove shop")
     need("the end of its record", lambda: 'resource="shop-unit"' not in host.output("cibadmin -Q -o status"))

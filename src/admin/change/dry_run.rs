@@ -129,6 +129,7 @@ impl ChangeRequest {
             Self::AddService { service, force } => {
                 let mut session = ConfigSession::new(old.clone());
                 notes.extend(service.add_to(&mut session)?);
+                notes.extend(service.prefer_present_node(access, &mut session)?);
                 let new = validate_session(&session, &mut notes)?;
                 if !force {
                     notes.extend(require_ready_nodes(access, old.root(), &new)?);

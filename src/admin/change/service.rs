@@ -26,7 +26,7 @@ use crate::{
     ops::{
         configuration::{ConfigSession, add_statements},
         facts::facts_of,
-        plan,
+        plan, readiness,
         restart::SavedTargetRoles,
     },
     policy::{
@@ -149,6 +149,40 @@ impl NewService {
              op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s"
         );
         Ok(Some(("fs".into(), text)))
+    }
+
+    /// Prefers the node on which most of the units run already. Otherwise the address would start
+    /// before they are probed, and draw them away from their data.
+    pub(super) fn prefer_present_node(
+        &self,
+        access: &mut dyn Access,
+        session: &mut ConfigSession,
+    ) -> Result<Option<String>, Failure> {
+        let copies = readiness::find_unit_copies(access, &self.units);
+        let count = |node: &str| copies.iter().filter(|it| it.0 == node).count();
+        let is_ahead = |node: &&String| {
+            copies
+                .iter()
+                .all(|it| it.0 == **node || count(&it.0) < count(node))
+        };
+        let has_peers = facts_of(&session.base).nodes.len() > 1;
+        let Some(node) = copies
+            .iter()
+            .map(|it| &it.0)
+            .find(is_ahead)
+            .filter(|_| has_peers)
+        else {
+            return Ok(None);
+        };
+        let statement = format!(
+            "location {0}-origin {0} 1: {1}",
+            self.name,
+            value_text(node)
+        );
+        add_statements(&mut session.document, &statement, Mode::Create)?;
+        Ok(Some(format!(
+            "it runs on {node} already, so this is added too: {statement}"
+        )))
     }
 
     /// Adds the service to a session, and returns notes for the user.
