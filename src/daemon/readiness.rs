@@ -213,6 +213,7 @@ fn device_timeout(request: &ReadinessRequest, cib: &Cib) -> Option<Duration> {
             ..
         }
         | ReadinessRequest::FindUnits(_)
+        | ReadinessRequest::AwaitUnits(_)
         | ReadinessRequest::RestoreUnits(_) => None,
         _ => device_tests::operation_timeout_ms(cib, None),
     };
@@ -225,6 +226,7 @@ fn time_limit(request: &ReadinessRequest, cib: &Cib) -> Duration {
             contacts_devices: false,
             ..
         }
+        | ReadinessRequest::AwaitUnits(_)
         | ReadinessRequest::FindUnits(_) => VALIDATION_TIMEOUT,
         _ => REFRESH_TIMEOUT + device_timeout(request, cib).unwrap_or_default(),
     }
@@ -271,6 +273,9 @@ pub(super) async fn handle_request(
                     .await
             }
             ReadinessRequest::FindUnits(units) => unit_copies::find(agent_env, &units).await,
+            ReadinessRequest::AwaitUnits(units) => {
+                unit_copies::await_release(agent_env, &units).await
+            }
             ReadinessRequest::RestoreUnits(all) => Ok(unit_copies::restore(agent_env, &all).await),
         }
     };

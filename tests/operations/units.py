@@ -142,7 +142,7 @@ def handovers():
     assert "serves on host3" in cluster.any.run("crm service add shop --unit main --ip 192.0.2.100/24")[1]
     host.run("crm -w resource unmanage shop")
     process = host.output("systemctl show -p MainPID main")
-    host.run("crm -w service remove shop")
+    cluster.any.run("crm service remove shop && systemctl start main && systemctl is-active main")
     need("the end of its record", lambda: 'resource="shop-unit"' not in host.output("cibadmin -Q -o status"))
     assert host.output("systemctl show -p MainPID main") == process and host.succeeds("ip address | grep -F 192.0.2.100/")
     need("the end of its drop-ins", lambda: not host.succeeds("systemctl cat main | grep -i cluster"))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use systole_host::vip::RoutingDaemon;
 use systole_protocol::executor::agent::systemd::unit_gate::SYSTEM_UNITS;
-use systole_protocol::readiness::FaultKind;
+use systole_protocol::readiness::{FaultKind, ReadinessRequest};
 
 use super::fencing::missing_fence_device_warning;
 use super::form::delete_object;
@@ -466,6 +466,20 @@ pub fn remove_service(access: &mut dyn Access, name: &str) -> Result<Vec<String>
         (*root, notes) = without_service(&Cib::new(root.clone()), name)?;
         Ok(())
     })?;
+    // A script may start them next.
+    let members = facts
+        .rsc_named(name)
+        .map(|it| facts.leaves(it))
+        .unwrap_or_default();
+    let agents = members.iter().map(|it| &facts.rscs[*it].agent);
+    let units = Vec::from_iter(
+        agents
+            .filter(|it| &*it.class == "systemd")
+            .map(|it| it.kind.to_string()),
+    );
+    if !units.is_empty() {
+        readiness::request(access, ReadinessRequest::AwaitUnits(units));
+    }
     Ok(notes)
 }
 

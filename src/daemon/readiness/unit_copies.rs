@@ -3,7 +3,7 @@
 use systole_cluster::readiness::{Fault, FaultKind, NodeFault};
 
 use crate::executor::agent::AgentEnvironment;
-use crate::executor::agent::systemd::{inspection, is_valid_name, unit_gate};
+use crate::executor::agent::systemd::{inspection, is_valid_name, unit_gate, unit_name};
 
 pub(super) async fn find(
     agent_env: &AgentEnvironment,
@@ -19,6 +19,17 @@ pub(super) async fn find(
             .extend((active.iter()).map(|it| Fault::new(FaultKind::StrayUnit, it, "it is active")));
     }
     Ok(found)
+}
+
+pub(super) async fn await_release(
+    agent_env: &AgentEnvironment,
+    kinds: &[String],
+) -> Result<Vec<Fault>, String> {
+    for kind in kinds.iter().filter(|it| is_valid_name(it)) {
+        let released = unit_gate::await_ungated(agent_env, &unit_name(kind)).await;
+        released.map_err(|e| e.to_string())?;
+    }
+    Ok(Vec::new())
 }
 
 /// Starts this node's copies, and returns a fault for each that fails.

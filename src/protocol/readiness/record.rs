@@ -129,6 +129,8 @@ pub enum ReadinessRequest {
     FindUnits(Vec<String>),
     /// Start the units that [`Self::FindUnits`] has reported, once they are no resources any more.
     RestoreUnits(Vec<NodeFault>),
+    /// Wait until these units, which are no resources any more, may start without a permit.
+    AwaitUnits(Vec<String>),
 }
 
 /// Each node's faults, or why it was not checked.

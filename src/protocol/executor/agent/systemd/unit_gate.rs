@@ -248,17 +248,25 @@ pub fn release(agent_env: &AgentEnvironment, kind: &str) -> io::Result<String> {
     Ok(unit)
 }
 
-/// Starts a unit once its gate is gone, which may be never.
+/// Returns once systemd knows that a unit's gate is gone, which may be never.
+///
+/// # Errors
+/// Fails if systemd does not respond.
+pub async fn await_ungated(agent_env: &AgentEnvironment, unit: &str) -> zbus::Result<()> {
+    while is_gated(unit) {
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    ManagerProxy::connect(agent_env).await?.reload().await
+}
+
+/// Starts a unit after [`await_ungated`].
 ///
 /// # Errors
 /// Fails if the unit does not become active.
 pub async fn start_ungated(agent_env: &AgentEnvironment, unit: &str) -> io::Result<()> {
-    while is_gated(unit) {
-        tokio::time::sleep(RETRY_DELAY).await;
-    }
     let start = async {
+        await_ungated(agent_env, unit).await?;
         let manager = ManagerProxy::connect(agent_env).await?;
-        manager.reload().await?;
         let _ = manager.reset_failed_unit(unit).await;
         manager.start_unit(unit, "replace").await?;
         let proxy = manager.unit(unit).await?;
