@@ -14,7 +14,7 @@ UNITS = {
     "careless": "ExecStart=perl -e sleep\nExecStop=false",
     "launcher": "Type=oneshot\nRemainAfterExit=yes\nExecStart=setsid -f perl -e 'sleep 7777'\nExecStop=pkill -f 'sleep [7]777'",
     "forking": "ExecStart=sh -c 'sleep 86400 & exec sleep infinity'\nKillMode=process",
-    "switcher": "ExecStart=sh -c \"su - -c 'setsid -f sleep 5555'; exec perl -e sleep\"",
+    "switcher": "ExecStart=sh -c \"su - -c 'setsid -f sleep 5555'; systemd-run --scope sleep 5555 & exec perl -e sleep\"",
     "wanted": "ExecStart=perl -e sleep",
     "named": "ExecStart=perl -e sleep\nRestart=always\n[Install]\nAlias=alias.service",
     "main": "ExecStart=perl -e sleep\nTimeoutStartSec=3",
@@ -152,7 +152,7 @@ def handovers():
 
 
 def escapes():
-    """A move takes along what `su` has started, what a target wants, and a unit whose alias is gone."""
+    """A move takes along what `su` and `systemd-run` have started, what a target wants, and a unit whose alias is gone."""
     cluster = build()
     for host in cluster.hosts:
         host.run(r"""rm -f /run/nologin; systemctl start systemd-logind; systemctl -q enable named; cd /etc/systemd/system
@@ -163,10 +163,10 @@ def escapes():
     cluster.load("".join(f"primitive r{n} systemd:{it} op monitor interval=5s\nlocation l{n} r{n} 100: host1\n" for n, it in enumerate(kinds)))
     cluster.settle()
     first = cluster.hosts[0]
-    assert "session-" in first.output("cat /proc/$(pgrep -f '^sleep 5555')/cgroup")
+    assert "session-" in first.output("cat /proc/$(pgrep -of '^sleep 5555')/cgroup")
     assert first.output("systemctl show --value -p Slice -p Restart switcher").split() == ["no", "apps-systole_switcher.slice"]
     first.run("systemctl -q disable named; crm -F -w node standby host1")
-    assert not first.succeeds("pgrep -f '^sleep 5555'")
+    assert not first.succeeds("pgrep -f '^[^ ]*sleep 5555'")
     for unit in "switcher", "wanted", "named":
         assert active(cluster, unit) in (["host2"], ["host3"]), unit
     return cluster

@@ -11,8 +11,8 @@ mod drop_in;
 pub mod inspection;
 mod parts;
 mod permit;
+mod scopes;
 pub mod script;
-mod sessions;
 mod site;
 mod state_changes;
 mod stop;
@@ -37,7 +37,7 @@ use permit::UnitFiles;
 #[doc(hidden)]
 pub use permit::was_permitted;
 #[doc(hidden)]
-pub use sessions::user_change_sessions;
+pub use scopes::user_change_sessions;
 #[doc(hidden)]
 pub use site::{UnitSite, is_idle_program, kill_cgroup, runs_by_itself, unit_site};
 pub use state_changes::UnitChanges;

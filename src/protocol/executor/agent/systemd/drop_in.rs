@@ -11,7 +11,7 @@ use std::{fs, io};
 use super::AgentEnvironment;
 use super::bus::{self, ManagerProxy};
 use super::parts::{Part, Parts};
-use super::sessions::timer_slack;
+use super::scopes::timer_slack;
 
 pub(super) const TARGET: &str = "systole-resources.target";
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bus::{ManagerProxy, UnitProxy, optional};
 use super::unit_gate::SYSTEM_UNITS;
+use crate::process::ControlGroup;
 
 /// Begins the last component of the name of a part's own slice.
 pub(super) const SLICE_PREFIX: &str = "systole_";
@@ -59,7 +60,8 @@ pub(super) struct Parts {
     pub(super) ports: BTreeSet<u16>,
     /// Whether a stop runs a command, which may end something outside the units.
     pub(super) has_stop_command: bool,
-    /// Whether a running service stops with them, and is neither a part nor a resource.
+    /// Whether a running service stops with them, and is neither a part nor a resource, or a
+    /// job that runs on demand starts a container.
     pub(super) has_outside_user: bool,
 }
 
@@ -180,6 +182,11 @@ impl Parts {
             service.memory_low()
         );
         let part = &mut self.all[at];
+        if part.is_triggered {
+            let commands = optional(service.exec_start().await)?;
+            let mut programs = commands.iter().filter_map(|it| it.0.rsplit('/').next());
+            self.has_outside_user |= programs.any(ControlGroup::is_delegating_client);
+        }
         part.slice = own_slice(&optional(slice)?, &part.name);
         part.cgroup = Some(optional(cgroup)?).filter(|it| !it.is_empty());
         part.is_daemon = optional(kind)? != "oneshot";

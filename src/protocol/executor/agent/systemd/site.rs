@@ -6,14 +6,14 @@ use std::path::Path;
 use super::parts::{Parts, SLICE_PREFIX, slice_cgroup};
 use super::permit::UnitFiles;
 use super::unit_gate::SYSTEM_UNITS;
-use super::{AgentEnvironment, drop_in, sessions, unit_of};
+use super::{AgentEnvironment, drop_in, scopes, unit_of};
 use crate::process::ControlGroup;
 use crate::terms::AgentName;
 
 /// The cgroups and ports of a unit and its parts.
 #[derive(Debug, Clone, Default)]
 pub struct UnitSite {
-    /// Their slices and sessions, and the cgroups of services that were started outside these.
+    /// Their slices and scopes, and the cgroups of services that were started outside these.
     pub cgroups: Vec<ControlGroup>,
     /// The slices in which further instances of them would start.
     pub instance_slices: Vec<ControlGroup>,
@@ -21,7 +21,8 @@ pub struct UnitSite {
     pub ports: BTreeSet<u16>,
     /// Whether a restart of a part leaves it in these cgroups.
     pub is_stable: bool,
-    /// Whether a service that the gate does not cover uses it on this node.
+    /// Whether a service that the gate does not cover uses it on this node, or a job of its own may
+    /// start one at any time.
     pub has_outside_user: bool,
     /// Whether the unit is a socket, timer or path, whose service need not run.
     pub is_on_demand: bool,
@@ -44,7 +45,7 @@ impl Parts {
         slices
             .chain(outside)
             .filter_map(|it| ControlGroup::find(&it))
-            .chain(sessions::opened_by(
+            .chain(scopes::opened_by(
                 self.all.iter().map(|it| it.name.as_str()),
             ))
             .collect()

@@ -1,7 +1,7 @@
-//! The login sessions that `su` and its relatives open. They move a service's processes out of its cgroup.
+//! The scopes into which `su`, `systemd-run --scope` and container runtimes move a service's processes.
 //!
-//! Nothing links such a session to its origin once `su` has exited. So each managed service gets a timer
-//! slack of its own, which its processes inherit and PAM leaves alone.
+//! Nothing links such a scope to its origin. So each managed service gets a timer slack of its own,
+//! which its processes inherit and PAM leaves alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -35,7 +35,19 @@ pub fn user_change_sessions() -> BTreeSet<String> {
     entries.filter_map(read).collect()
 }
 
-/// Returns the sessions that these services have opened since the cluster started them.
+/// Returns the scopes outside the users' slices. Virtual machines outlast the daemon that has started them.
+fn system_scopes() -> impl Iterator<Item = ControlGroup> {
+    let slices = ["system.slice", "machine.slice"]
+        .into_iter()
+        .filter_map(ControlGroup::find);
+    let entries = slices.flat_map(|it| fs::read_dir(it.path()).into_iter().flatten().flatten());
+    let is_scope = |name: &str| name.ends_with(".scope") && !name.starts_with("machine-");
+    entries
+        .filter(move |it| it.file_name().to_str().is_some_and(is_scope))
+        .map(|it| ControlGroup::at(it.path()))
+}
+
+/// Returns the scopes that these services have opened since the cluster started them.
 pub(super) fn opened_by<'a>(units: impl Iterator<Item = &'a str>) -> Vec<ControlGroup> {
     let slacks = BTreeSet::from_iter(units.map(timer_slack));
     let is_own = |pid: &i32| {
@@ -43,6 +55,8 @@ pub(super) fn opened_by<'a>(units: impl Iterator<Item = &'a str>) -> Vec<Control
         text.trim().parse().is_ok_and(|it| slacks.contains(&it))
     };
     let all = user_change_sessions().into_iter();
-    let all = all.filter_map(|it| ControlGroup::find(&it));
+    let all = all
+        .filter_map(|it| ControlGroup::find(&it))
+        .chain(system_scopes());
     all.filter(|it| it.all_pids().iter().any(is_own)).collect()
 }
