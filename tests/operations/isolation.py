@@ -62,7 +62,7 @@ def await_isolation(cluster):
 
 
 def build():
-    cluster = Cluster(PREPARE)
+    cluster = Cluster(PREPARE + "; systemctl start edge.slice")
     assert "cuts it off" in cluster.any.run(ADD)[1]
     # A new cluster's first leases are longer.
     time.sleep(10)
@@ -115,7 +115,7 @@ def killed(_):
     cluster = build()
     old = await_isolation(cluster)
     old.run(r"mkdir /run/systemd/system/systole.service.d; printf '[Service]\nRestart=no\n' >/run/systemd/system/systole.service.d/own.conf")
-    old.run(f"systemd-run --socket-property ListenStream={PORT + 1} /lib/systemd/systemd-socket-proxyd 127.0.0.1:{PORT}")
+    old.run(f"systemd-run --slice edge --socket-property ListenStream={PORT + 1} /lib/systemd/systemd-socket-proxyd 127.0.0.1:{PORT}")
     old.run("systemctl daemon-reload; pkill -KILL -x systole; systemctl restart redis-server")
     connection = socket.create_connection((old.address, PORT), 1)
     proxied = socket.create_connection((old.address, PORT + 1), 1)

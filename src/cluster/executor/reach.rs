@@ -128,10 +128,13 @@ fn own_sockets(
     Ok(text.lines().filter(is_own).map(columns).collect())
 }
 
-/// Whether the only listeners among these files are Unix sockets, and other users may connect to one.
+/// Whether the only listeners among these files are Unix sockets, and one is not for root alone.
 fn listens_only_on_unix(files: &BTreeSet<PathBuf>) -> Result<bool, Exposure> {
     const ACCEPTS: &str = "00010000";
-    let is_public = |path: &String| fs::metadata(path).is_ok_and(|it| it.mode() & 0o022 != 0);
+    let is_public = |path: &String| {
+        path.starts_with('@')
+            || fs::metadata(path).is_ok_and(|it| it.uid() != 0 || it.mode() & 0o022 != 0)
+    };
     let unix = own_sockets("unix", 6, files)?;
     if !(unix.iter()).any(|it| it[3] == ACCEPTS && it.get(7).is_some_and(is_public)) {
         return Ok(false);
@@ -206,7 +209,8 @@ mod tests {
             listens_only_on_unix(&sockets.iter().flat_map(file).collect()).unwrap()
         };
         assert!(check(0o660, &[&unix]));
-        assert!(!check(0o600, &[&unix]) && !check(0o660, &[&unix, &tcp]));
+        assert!(!check(0o660, &[&unix, &tcp]));
+        assert_eq!(check(0o600, &[&unix]), !rustix::process::getuid().is_root());
     }
 
     #[test]

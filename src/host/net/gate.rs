@@ -183,8 +183,7 @@ impl GateControl {
         }
         let own = ControlGroup::own().and_then(|it| it.id());
         let own = own.ok_or_else(|| io::Error::other("this host has no cgroup v2"))?;
-        let daemons = ControlGroup::find("system.slice").and_then(|it| it.id());
-        changes.extend(rules::set_host_cgroups(self.tables, own, daemons));
+        changes.extend(rules::set_host_cgroups(self.tables, own, &daemon_slices()));
         self.netlink.commit(changes)?;
         // Some kernels accept the rules, and match no socket.
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -220,6 +219,16 @@ impl GateControl {
             || !found.covers(endpoints)
             || found.timers.iter().any(|expires| is_closed || !expires))
     }
+}
+
+/// Returns the top-level slices, except that of logins.
+fn daemon_slices() -> BTreeSet<Endpoint> {
+    let root = ControlGroup::find("/").and_then(|it| std::fs::read_dir(it.path()).ok());
+    let paths = root.into_iter().flatten().flatten().map(|it| it.path());
+    paths
+        .filter(|it| it.extension().is_some_and(|it| it == "slice") && !it.ends_with("user.slice"))
+        .filter_map(|it| ControlGroup::at(it).id().map(Endpoint::Cgroup))
+        .collect()
 }
 
 /// Restarts the gate's timer. It never blocks.

@@ -96,7 +96,7 @@ const LOCAL_USERS: Set = Set {
     name: "users",
     ..CGROUPS
 };
-/// The cgroup of the host's daemons.
+/// The cgroups of the host's daemons.
 const DAEMONS: Set = Set {
     name: "daemons",
     ..CGROUPS
@@ -385,13 +385,17 @@ pub(super) fn cover(tables: GateTables, endpoints: &BTreeSet<Endpoint>) -> Vec<C
     changes.concat()
 }
 
-/// Names the guard's cgroup, whose packets are dropped if they have the mark of the test, and that of
+/// Names the guard's cgroup, whose packets are dropped if they have the mark of the test, and those of
 /// the host's daemons.
-pub(super) fn set_host_cgroups(tables: GateTables, own: u64, daemons: Option<u64>) -> Vec<Change> {
+pub(super) fn set_host_cgroups(
+    tables: GateTables,
+    own: u64,
+    daemons: &BTreeSet<Endpoint>,
+) -> Vec<Change> {
     let name = tables.name();
     let [mut inet, _] = Table::both(&name);
     inet.replace_elements(OWN_CGROUP, &[Endpoint::Cgroup(own)].into());
-    inet.replace_elements(DAEMONS, &BTreeSet::from_iter(daemons.map(Endpoint::Cgroup)));
+    inet.replace_elements(DAEMONS, daemons);
     inet.changes
 }
 
