@@ -138,9 +138,12 @@ pub async fn read_journal(
     if outcome.rc == OcfExit::OK || is_probe || agent_env.bus.is_some() {
         return RunOutput::default();
     }
-    let unit = format!("--unit={}", systemd::unit_name(&call.agent.kind));
+    let units = systemd::recorded_parts(agent_env, &systemd::unit_name(&call.agent.kind));
     let spec = ProcessSpec::new("/bin/journalctl").env("PATH", agent_env.path());
-    let mut spec = spec.arg(unit).arg("-qn10").arg("--output=cat");
+    let spec = units
+        .iter()
+        .fold(spec, |spec, it| spec.arg(format!("--unit={it}")));
+    let mut spec = spec.arg("-qn10").arg("--output=cat");
     // The recovery waits for this.
     spec.timeout = Some(Duration::from_millis(500));
     let mut output = process::run(spec, std::future::pending()).await;

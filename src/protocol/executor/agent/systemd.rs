@@ -163,6 +163,15 @@ async fn release(agent_env: &AgentEnvironment, call: &Invocation, unit: &str) {
     }
 }
 
+/// Returns the names of a unit and of the parts that it had when it last ran.
+pub(crate) fn recorded_parts(agent_env: &AgentEnvironment, unit: &str) -> Vec<String> {
+    let parts = UnitFiles::new(agent_env, unit)
+        .parts()
+        .unwrap_or_else(|| Parts::only(unit));
+    let parts = parts.all.into_iter().filter(|it| !it.is_template());
+    parts.map(|it| it.name).collect()
+}
+
 /// Returns control of an agent's unit to systemd, without stopping it.
 pub(crate) async fn leave_running(agent_env: &AgentEnvironment, agent: &AgentName) {
     if let Some(unit) = unit_of(agent_env, agent)
