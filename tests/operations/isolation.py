@@ -16,7 +16,7 @@ from .hosts import Cluster, enter
 
 ADDRESS, PORT = "192.0.2.100", 6379
 # Redis waits this long for each key that it saves, and saves when it stops.
-PREPARE = r"""printf 'bind *\nprotected-mode no\nrdb-key-save-delay 200000\n' >>/etc/redis/redis.conf
+PREPARE = r"""printf 'bind *\nprotected-mode no\nrdb-key-save-delay 300000\n' >>/etc/redis/redis.conf
 systemctl -q enable --now redis-server"""
 ADD = f"crm service add cache --unit redis-server --ip {ADDRESS}/24"
 PEERS = "{ 192.0.2.11, 192.0.2.12, 192.0.2.13 }"
@@ -80,7 +80,7 @@ def take_over(cluster, old):
 
 
 def long_save(rounds):
-    """The old copy saves for 30 s. Its node returns meanwhile in every second round."""
+    """The old copy saves for 45 s. Its node returns meanwhile in every second round."""
     cluster = build()
     for turn in range(int(rounds or 2)):
         old = await_isolation(cluster)
