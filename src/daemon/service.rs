@@ -6,6 +6,7 @@ mod agent_output;
 mod automatic_settings;
 mod calls;
 pub(super) mod cleanup;
+mod database_migration;
 pub(super) mod fencing;
 pub(super) mod isolated_writes;
 pub(super) mod live_status;

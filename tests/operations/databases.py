@@ -346,7 +346,12 @@ def restarts(_):
     need("all replicas", database.is_whole)
     assert database.primary is first and sql(first, "select count(*) from staged") == "1000"
 
-    # And if the shutdown checkpoint takes over 30 s, because each write is slow.
+    # And if the shutdown checkpoint takes over 30 s, because each write is slow. The definition is that of 0.3.0.
+    current = first.output("crm configure show db-server db-ip-after-demote")
+    old = current.replace("timeout=600s", "timeout=30s").replace("Optional", "Mandatory")
+    assert "timeout=600s" in current and "Optional" in current
+    database.cluster.load(old)
+    need("its migration", lambda: first.output("crm configure show db-server db-ip-after-demote") == current, 10)
     sql(first, "create unlogged table bulky as select repeat('x', 1000) from generate_series(1, 20000)")
     first.run("setsid -f strace -o /dev/null -e pwrite64 -e inject=pwrite64:delay_enter=18000 -p $(pgrep -f '[c]heckpointer') 2>/dev/null >&2; sleep 1")
     began = time.monotonic()

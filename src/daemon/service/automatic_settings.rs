@@ -1,4 +1,4 @@
-//! The settings that the leader makes unasked: a new cluster's resource defaults, and two-node mode.
+//! The settings that the leader makes unasked: a new cluster's resource defaults, two-node mode, and migrations.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use systole_admin::analysis::two_nodes;
 
-use super::Service;
+use super::{Service, database_migration};
 use crate::cib::{Cib, Command};
 use crate::outcome::{Failure, check_accepted, write_failure};
 use crate::presence::PeerState;
@@ -33,9 +33,16 @@ impl Service {
                 true if self.may_enter_two_node_mode(&state, &mut rejected) => {
                     Some(Setting::TwoNode)
                 }
+                true if state.trial.is_none() => {
+                    database_migration::command(&state.cib).map(|it| Setting::Migration(it.into()))
+                }
                 _ => None,
             };
             let result = match result {
+                Some(Setting::Migration(command)) => {
+                    tracing::info!("migrating the PostgreSQL services of 0.3.0");
+                    self.write_options(*command).await
+                }
                 Some(Setting::ResourceDefaults) => self.write_options(defaults_command()).await,
                 Some(Setting::TwoNode) => self.enter_two_node_mode().await,
                 None => Ok(()),
@@ -107,6 +114,7 @@ impl Service {
 enum Setting {
     ResourceDefaults,
     TwoNode,
+    Migration(Box<Command>),
 }
 
 /// Whether nobody has configured anything since the cluster was created.
