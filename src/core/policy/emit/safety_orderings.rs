@@ -1,14 +1,15 @@
-//! Enforces two safety orderings, listed below, even if the plan lacks them. Most plans get them
-//! through a collective's pseudo-actions ("demoted" before "promote"). If part of the collective is
-//! blocked or unmanaged, the pseudo-action is missing, and so is the ordering. This module then
-//! adds the ordering directly between the affected actions.
+//! Enforces three safety orderings, even if the plan lacks them.
 //!
 //! - The outgoing instance is demoted before another is promoted, so that the promotion limit is
 //!   never exceeded.
 //! - A recurring monitor begins after its resource's start, not in the middle of a restart.
+//! - A group's member starts after the probes of the group's units. A package starts its unit, and
+//!   a member that started elsewhere first would draw that copy away from its data.
 //!
-//! Both rules are specific to Systole: without them, plans promote too early. They do not change
-//! the result of any Pacemaker conformance case.
+//! Most plans get the first two through a collective's pseudo-actions ("demoted" before "promote").
+//! If part of the collective is blocked or unmanaged, the pseudo-action is missing, and so is the ordering.
+//!
+//! These rules are specific to Systole. They do not change the result of any Pacemaker conformance case.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +18,11 @@ use super::super::actions::plan::{ActIdx, Action, Plan, Task};
 use super::super::facts::Facts;
 use crate::graph::{ActionId, ActionKind, Synapse};
 
-/// Adds inputs to synapses that lack one of the two orderings.
+/// Adds inputs to synapses that lack one of the orderings.
 pub(super) fn add_missing_orderings(facts: &Facts, plan: &Plan, synapses: &mut [Synapse]) {
     let mut demotes: BTreeMap<&str, Vec<ActionId>> = BTreeMap::new();
     let mut starts: BTreeMap<RscIdx, Vec<ActionId>> = BTreeMap::new();
+    let mut unit_probes: BTreeMap<RscIdx, Vec<ActionId>> = BTreeMap::new();
     for synapse in resource_synapses(synapses) {
         let action = planned_action(plan, synapse.action.id);
         let Some(rsc) = action.rsc else { continue };
@@ -30,6 +32,14 @@ pub(super) fn add_missing_orderings(facts: &Facts, plan: &Plan, synapses: &mut [
                 ids.push(synapse.action.id);
             }
             Task::START => starts.entry(rsc).or_default().push(synapse.action.id),
+            Task::MONITOR
+                if action.interval_ms() == 0 && &*facts.rscs[rsc].agent.class == "systemd" =>
+            {
+                if let Some(group) = single_group(facts, rsc) {
+                    let ids = unit_probes.entry(group).or_default();
+                    ids.push(synapse.action.id);
+                }
+            }
             _ => {}
         }
     }
@@ -41,12 +51,13 @@ pub(super) fn add_missing_orderings(facts: &Facts, plan: &Plan, synapses: &mut [
         let firsts = match action.task {
             Task::PROMOTE => demotes.get(base_id(facts, rsc)),
             Task::MONITOR if action.interval_ms() > 0 => starts.get(&rsc),
+            Task::START => single_group(facts, rsc).and_then(|it| unit_probes.get(&it)),
             _ => None,
         };
         let firsts = firsts.into_iter().flatten().copied();
         let firsts = firsts
             .filter(|first| {
-                action.task == Task::PROMOTE || planned_action(plan, *first).node == action.node
+                action.task != Task::MONITOR || planned_action(plan, *first).node == action.node
             })
             .filter(|first| !synapse.inputs.contains(first));
         missing.extend(firsts.map(|first| (first, then)));
@@ -76,6 +87,13 @@ pub(super) fn add_missing_orderings(facts: &Facts, plan: &Plan, synapses: &mut [
             inputs.sort();
         }
     }
+}
+
+/// Returns the group of a resource, unless that is cloned.
+fn single_group(facts: &Facts, rsc: RscIdx) -> Option<RscIdx> {
+    let is_single =
+        |it: &RscIdx| facts.rscs[*it].group().is_some() && facts.rscs[*it].parent.is_none();
+    facts.rscs[rsc].parent.filter(is_single)
 }
 
 fn resource_synapses(synapses: &[Synapse]) -> impl Iterator<Item = &Synapse> {
