@@ -15,6 +15,8 @@ UNITS = {
     "launcher": "Type=oneshot\nRemainAfterExit=yes\nExecStart=setsid -f perl -e 'sleep 7777'\nExecStop=pkill -f 'sleep [7]777'",
     "forking": "ExecStart=sh -c 'sleep 86400 & exec sleep infinity'\nKillMode=process",
     "switcher": "ExecStart=sh -c \"su - -c 'setsid -f sleep 5555'; systemd-run --scope sleep 5555 & exec perl -e sleep\"",
+    "parent": "ExecStart=sh -c \"su - -c 'exec sleep 6666' & exec perl -e sleep\"",
+    "tardy": "ExecStart=perl -e sleep\nExecStartPost=sleep 6",
     "wanted": "ExecStart=perl -e sleep",
     "named": "ExecStart=perl -e sleep\nRestart=always\n[Install]\nAlias=alias.service",
     "main": "ExecStart=perl -e sleep\nTimeoutStartSec=3",
@@ -172,7 +174,24 @@ def escapes():
     return cluster
 
 
-CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts, handovers, escapes)}
+def adoptions():
+    """A new group joins the only copy of its unit, whose probe is slow. A move takes along what an adopted unit had started with `su`."""
+    cluster = build()
+    last = cluster.hosts[-1]
+    last.run("rm -f /run/nologin; systemctl start systemd-logind; systemctl start parent; systemctl start --no-block tardy")
+    need("the session", lambda: "session-" in last.output("cat /proc/$(pgrep -of '^sleep 6666')/cgroup"))
+    cluster.load("primitive ip IPaddr2 params ip=192.0.2.100 cidr_netmask=24\nprimitive tardy systemd:tardy\ngroup all ip tardy")
+    need("the address", lambda: cluster.holder("192.0.2.100"))
+    assert cluster.holder("192.0.2.100") is last
+    cluster.load("primitive parent systemd:parent op monitor interval=5s")
+    cluster.settle()
+    assert last.succeeds("pgrep -f '^sleep 6666'")
+    last.run("crm -w node standby host3")
+    assert not last.succeeds("pgrep -f '^[^ ]*sleep 6666'")
+    return cluster
+
+
+CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts, handovers, escapes, adoptions)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())

@@ -10,8 +10,9 @@ use tokio::sync::watch;
 use super::bus::{self, ManagerProxy};
 use super::parts::Parts;
 use super::permit::UnitFiles;
-use super::{AgentEnvironment, unit_name};
+use super::{AgentEnvironment, scopes, unit_name};
 use crate::executor::types::{Invocation, Outcome};
+use crate::process::ControlGroup;
 use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -103,6 +104,11 @@ async fn run(agent_env: Arc<AgentEnvironment>, mut units: watch::Receiver<Units>
             let files = UnitFiles::new(&agent_env, unit);
             let parts = files.parts().unwrap_or_else(|| Parts::only(unit));
             adopted.extend(files.grant(&parts).then_some(parts));
+        }
+        for part in adopted.iter().flat_map(|it| &it.all) {
+            if let Some(cgroup) = part.cgroup.as_deref().and_then(ControlGroup::find) {
+                scopes::mark(&part.name, &cgroup);
+            }
         }
         while !adopted.is_empty()
             && let Err(error) = load(&agent_env, &adopted).await

@@ -10,13 +10,14 @@ use crate::process::ControlGroup;
 
 /// Where logind describes its sessions.
 const SESSIONS: &str = "/run/systemd/sessions";
+const DEFAULT_SLACK_NS: u32 = 50_000;
 
 /// Returns a service's timer slack in nanoseconds, a little above the default.
 pub(super) fn timer_slack(unit: &str) -> u32 {
     let hash = (unit.bytes()).fold(0_u32, |hash, it| {
         hash.wrapping_mul(31).wrapping_add(it.into())
     });
-    50_001 + hash % 49_999
+    DEFAULT_SLACK_NS + 1 + hash % 49_999
 }
 
 /// Returns the cgroups, relative to the root, of the sessions that run a command as another user.
@@ -47,16 +48,47 @@ fn system_scopes() -> impl Iterator<Item = ControlGroup> {
         .map(|it| ControlGroup::at(it.path()))
 }
 
-/// Returns the scopes that these services have opened since the cluster started them.
+fn scopes() -> impl Iterator<Item = ControlGroup> {
+    let sessions = user_change_sessions().into_iter();
+    (sessions.filter_map(|it| ControlGroup::find(&it))).chain(system_scopes())
+}
+
+fn slack_of(task: i32) -> Option<u32> {
+    let text = fs::read_to_string(format!("/proc/{task}/timerslack_ns")).ok()?;
+    text.trim().parse().ok()
+}
+
+fn parent_of(pid: i32) -> Option<i32> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let parent = status.lines().find_map(|it| it.strip_prefix("PPid:"))?;
+    parent.trim().parse().ok()
+}
+
+/// Marks a service that was started without its drop-in, and the scopes that hold a child of it.
+pub(super) fn mark(unit: &str, cgroup: &ControlGroup) {
+    let own = cgroup.all_pids();
+    let is_child = |pid: &i32| parent_of(*pid).is_some_and(|it| own.contains(&it));
+    let moved = scopes()
+        .map(|it| it.all_pids())
+        .filter(|it| it.iter().any(is_child));
+    let tasks = (moved.flatten().chain(own.iter().copied()))
+        .flat_map(|pid| fs::read_dir(format!("/proc/{pid}/task")))
+        .flat_map(Iterator::flatten)
+        .filter_map(|it| it.file_name().to_str()?.parse().ok());
+    for task in tasks.filter(|it| slack_of(*it) == Some(DEFAULT_SLACK_NS)) {
+        // It may have exited.
+        let _ = fs::write(
+            format!("/proc/{task}/timerslack_ns"),
+            timer_slack(unit).to_string(),
+        );
+    }
+}
+
+/// Returns the scopes that these services have opened.
 pub(super) fn opened_by<'a>(units: impl Iterator<Item = &'a str>) -> Vec<ControlGroup> {
     let slacks = BTreeSet::from_iter(units.map(timer_slack));
-    let is_own = |pid: &i32| {
-        let text = fs::read_to_string(format!("/proc/{pid}/timerslack_ns")).unwrap_or_default();
-        text.trim().parse().is_ok_and(|it| slacks.contains(&it))
-    };
-    let all = user_change_sessions().into_iter();
-    let all = all
-        .filter_map(|it| ControlGroup::find(&it))
-        .chain(system_scopes());
-    all.filter(|it| it.all_pids().iter().any(is_own)).collect()
+    let is_own = |pid: &i32| slack_of(*pid).is_some_and(|it| slacks.contains(&it));
+    scopes()
+        .filter(|it| it.all_pids().iter().any(is_own))
+        .collect()
 }
