@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 from ..support.namespaces import need, sh, within
-from .hosts import Cluster, enter
+from .hosts import SHARED, Cluster, enter
 
 ADDRESS, PORT = "192.0.2.100", 6379
 # Redis waits this long for each key that it saves, and saves when it stops.
@@ -38,10 +38,10 @@ def ask(address, command="PING", connection=None):
         return None
 
 
-def connects(address):
+def connects(address, port=PORT):
     """A server that is saving answers nothing, but its kernel still accepts connections."""
     try:
-        socket.create_connection((address, PORT), 0.3).close()
+        socket.create_connection((address, port), 0.3).close()
     except OSError:
         return False
     return True
@@ -181,6 +181,37 @@ def neighbours(_):
     return cluster
 
 
+def shapes(_):
+    """The verdict sees what a service opens after its start. The gate covers a slow start, and an instance that begins behind it."""
+    redis = "redis-server --protected-mode no --save '' --port"
+    units = {
+        "late.service": f"ExecStart=sh -c \"sleep 0.5; exec {redis} 0 --unixsocket /run/late --unixsocketperm 666\"",
+        "job.timer": "[Timer]\nOnCalendar=yearly",
+        "job.service": "Type=oneshot\nExecStart=/opt/docker run job",
+        "pool.service": "Type=oneshot\nRemainAfterExit=yes\nExecStart=true\n[Unit]\nWants=pool@7001.service",
+        "pool@.service": f"ExecStart={redis} %i\n[Unit]\nPartOf=pool.service",
+        "slow.service": f"ExecStart={redis} {PORT}\nExecStartPost=sh -c '[ %H != host1 ] || sleep 80'",
+    }
+    (SHARED / "units").mkdir(exist_ok=True)
+    for name, text in units.items():
+        (SHARED / "units" / name).write_text(f"{'[Service]' * name.endswith('.service')}\n{text}\n")
+    cluster = Cluster("cp /mnt/units/* /etc/systemd/system; ln -s /bin/true /opt/docker")
+    old = cluster.any
+    for unit, cause in ("late", "Unix socket"), ("job.timer", "cgroup"):
+        text = old.run(f"crm service add it --unit {unit} && crm service remove it")[1]
+        assert cause in text, text
+    old.run("crm service add pool --unit pool && crm -F -w resource move pool host1")
+    cluster.load("primitive slow systemd:slow\nlocation first slow 100: host1")
+    need("the start", lambda: ask(old.address))
+    time.sleep(3)
+    old.run(r"mkdir /run/systemd/system/systole.service.d; printf '[Service]\nRestart=no\n' >/run/systemd/system/systole.service.d/own.conf")
+    old.run("systemctl daemon-reload; pkill -KILL -x systole")
+    need("the successor", lambda: any(ask(it.address) for it in cluster.hosts[1:]), TAKEOVER_S)
+    old.run("systemctl start pool@7002; until ss -Hltn sport 7002 | grep -q .; do sleep 0.1; done; systemctl status slow | grep -q activating")
+    assert not any(connects(old.address, it) for it in (PORT, 7001, 7002))
+    return cluster
+
+
 def cost(_):
     cluster = build()
     host = await_isolation(cluster)
@@ -201,7 +232,7 @@ def cost(_):
     return cluster
 
 
-CASES = {it.__name__: it for it in (long_save, killed, undisturbed, shared_storage, neighbours)}
+CASES = {it.__name__: it for it in (long_save, killed, undisturbed, shared_storage, neighbours, shapes)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())

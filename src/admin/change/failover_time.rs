@@ -15,6 +15,8 @@ use crate::{
 
 /// A node needs this long at most to find out whether it can cut a service off.
 const VERDICT_WAIT_MS: u64 = 12_000;
+/// By then, the node has examined a service that it has just started a second time.
+const SECOND_VERDICT_MS: u64 = 1_500;
 /// A longer wait is explained.
 const LONG_WAIT_MS: u64 = 30_000;
 /// The timeout that stands in for that of a unit without one.
@@ -23,10 +25,7 @@ const UNLIMITED_MS: u64 = 3_600_000;
 /// Returns a line about the failover time of a running service, unless there is no other node.
 /// Fails if the wait has no limit.
 pub fn describe_failover(access: &mut dyn Access, name: &str) -> Result<Option<String>, Failure> {
-    let (until, waiting) = (
-        Mono::now().plus(VERDICT_WAIT_MS),
-        InterruptibleWait::begin(),
-    );
+    let (began, waiting) = (Mono::now(), InterruptibleWait::begin());
     loop {
         let cib = access.cib()?;
         let facts = facts_of(&cib);
@@ -48,10 +47,13 @@ pub fn describe_failover(access: &mut dyn Access, name: &str) -> Result<Option<S
             return Ok(None);
         };
         let commitments = || owners.iter().filter_map(|it| it.commitment());
-        let is_pending = !facts.options.fencing_enabled
-            && commitments()
-                .any(|it| it.isolation == Isolation::Unknown && it.short_lease_ms.is_none());
-        if is_pending && Mono::now() < until {
+        let is_pending = commitments()
+            .any(|it| it.isolation == Isolation::Unknown && it.short_lease_ms.is_none());
+        let patience_ms = match is_pending {
+            true => VERDICT_WAIT_MS,
+            false => SECOND_VERDICT_MS,
+        };
+        if !facts.options.fencing_enabled && Mono::now().since(began) < patience_ms {
             waiting.pause(Duration::from_millis(50))?;
             continue;
         }

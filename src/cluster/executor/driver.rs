@@ -245,6 +245,8 @@ const MAX_EVENTS_PER_STEP: usize = 32;
 
 /// How often the processes of a unit are examined while it starts.
 const SLOW_START_INTERVAL: Duration = Duration::from_secs(1);
+/// The pauses between the examinations that follow its start.
+const YOUNG_SERVICE_PAUSES_S: [u64; 4] = [1, 1, 2, 4];
 
 /// Starts the executor and returns a receiver for its requests to the daemon. The channel has no
 /// capacity limit, because the executor and the daemon could otherwise block on each other. In
@@ -668,6 +670,7 @@ impl ExecutorDriver {
                 let _ = tokio::task::spawn_blocking(kill).await;
             }
             local.observe(&agent_env, &observed, &outcome);
+            let is_young = task == Verb::Start && unit.is_some();
             if let Some((units, call)) = unit {
                 units.end(&call, &outcome);
             }
@@ -678,6 +681,11 @@ impl ExecutorDriver {
             }
 
             let _ = results.send(Event::Ended(run, outcome));
+            // systemd may report a start before the service has opened its sockets or containers.
+            for pause in YOUNG_SERVICE_PAUSES_S.into_iter().filter(|_| is_young) {
+                tokio::time::sleep(Duration::from_secs(pause)).await;
+                local.observe_young_service(&agent_env, &observed);
+            }
         });
     }
 

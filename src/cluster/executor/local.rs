@@ -350,6 +350,23 @@ impl LocalResourceTracker {
         }
     }
 
+    /// Examines a started unit again, unless its run has ended or is ending.
+    pub(super) fn observe_young_service(
+        &self,
+        agent_env: &AgentEnvironment,
+        call: &CallObservation,
+    ) {
+        let (site, mut state) = (Site::of(agent_env, call), self.state());
+        // A start that has not ended has no evidence.
+        if !state.evidence.contains_key(&call.rsc) || state.stop_times.contains_key(&call.rsc) {
+            return;
+        }
+        state.update_containment(&call.rsc, &site);
+        (state.reach.entry(call.rsc.clone())).and_modify(|it| it.1 = Mono(0));
+        drop(state);
+        self.measure_reach(&call.rsc, &site);
+    }
+
     /// It may wait for a disk, so it holds no lock meanwhile.
     fn measure_reach(&self, rsc: &RscId, site: &Site) {
         // A restart by hand would leave the cgroups that the gate knows.

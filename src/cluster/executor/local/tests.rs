@@ -123,6 +123,16 @@ fn helper_in_the_cgroup_does_not_contain_a_service_outside() {
 }
 
 #[test]
+fn the_delivery_of_an_alert_causes_no_doubt() {
+    let host = Host::new();
+    host.run("db", Verb::Start, || {
+        host.spawn(20, "postgres", 1_001, "db");
+        host.spawn(21, "smtp", 1_002, "postfix@-.service");
+    });
+    assert!(host.is_contained("db"));
+}
+
+#[test]
 fn unrelated_process_prevents_containment_only_until_it_exits() {
     let host = Host::new();
     host.run("db", Verb::Start, || {
