@@ -62,7 +62,7 @@ def await_isolation(cluster):
 
 
 def build():
-    cluster = Cluster(PREPARE + "; systemctl start edge.slice")
+    cluster = Cluster(PREPARE + "; rm -f /run/nologin; systemctl start systemd-logind user@0")
     assert "cuts it off" in cluster.any.run(ADD)[1]
     # A new cluster's first leases are longer.
     time.sleep(10)
@@ -111,18 +111,21 @@ def long_save(rounds):
 
 
 def killed(_):
-    """Nothing is left to stop the service, its package restarts it, and another daemon is its proxy."""
+    """Nothing is left to stop the service, its package restarts it, and a new slice and a user each run a proxy."""
     cluster = build()
     old = await_isolation(cluster)
     old.run(r"mkdir /run/systemd/system/systole.service.d; printf '[Service]\nRestart=no\n' >/run/systemd/system/systole.service.d/own.conf")
-    old.run(f"systemd-run --slice edge --socket-property ListenStream={PORT + 1} /lib/systemd/systemd-socket-proxyd 127.0.0.1:{PORT}")
+    proxies = {PORT + 1: "--slice edge", PORT + 2: "--user"}
+    for port, place in proxies.items():
+        old.run(f"XDG_RUNTIME_DIR=/run/user/0 systemd-run {place} --socket-property ListenStream={port} /lib/systemd/systemd-socket-proxyd 127.0.0.1:{PORT}")
     old.run("systemctl daemon-reload; pkill -KILL -x systole; systemctl restart redis-server")
     connection = socket.create_connection((old.address, PORT), 1)
-    proxied = socket.create_connection((old.address, PORT + 1), 1)
-    assert ask(None, connection=proxied)
+    proxied = {it: socket.create_connection((old.address, it), 1) for it in proxies}
+    assert all(ask(None, connection=it) for it in proxied.values())
     new = take_over(cluster, old)
-    assert not ask(None, connection=connection) and "PONG" in old.output("redis-cli ping")
-    assert not ask(None, connection=proxied) and not ask(None, connection=socket.create_connection((old.address, PORT + 1), 1))
+    assert not ask(None, connection=connection) and "PONG" in old.output("systemd-run -q --scope --slice user redis-cli ping")
+    for port, it in proxied.items():
+        assert not ask(None, connection=it) and not ask(None, connection=socket.create_connection((old.address, port), 1)), port
     old.run("systemctl restart redis-server")
     assert not connects(old.address)
     old.run("systemctl start systole")

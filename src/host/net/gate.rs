@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::os::fd::AsRawFd as _;
+use std::path::PathBuf;
 
 use netlink_packet_netfilter::NetfilterProtoFamily as Family;
 use nix::sys::socket::{LinkAddr, MsgFlags, sendto};
@@ -183,7 +184,13 @@ impl GateControl {
         }
         let own = ControlGroup::own().and_then(|it| it.id());
         let own = own.ok_or_else(|| io::Error::other("this host has no cgroup v2"))?;
-        changes.extend(rules::set_host_cgroups(self.tables, own, &daemon_slices()));
+        let bystanders = ["user.slice", "init.scope"].map(ControlGroup::find);
+        changes.extend(rules::set_host_cgroups(
+            self.tables,
+            own,
+            &cgroup_endpoints(bystanders.into_iter().flatten()),
+            &cgroup_endpoints(user_managers()),
+        ));
         self.netlink.commit(changes)?;
         // Some kernels accept the rules, and match no socket.
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -221,14 +228,18 @@ impl GateControl {
     }
 }
 
-/// Returns the top-level slices, except that of logins.
-fn daemon_slices() -> BTreeSet<Endpoint> {
-    let root = ControlGroup::find("/").and_then(|it| std::fs::read_dir(it.path()).ok());
-    let paths = root.into_iter().flatten().flatten().map(|it| it.path());
-    paths
-        .filter(|it| it.extension().is_some_and(|it| it == "slice") && !it.ends_with("user.slice"))
-        .filter_map(|it| ControlGroup::at(it).id().map(Endpoint::Cgroup))
-        .collect()
+fn cgroup_endpoints(all: impl Iterator<Item = ControlGroup>) -> BTreeSet<Endpoint> {
+    all.filter_map(|it| it.id().map(Endpoint::Cgroup)).collect()
+}
+
+/// Returns the cgroups in which users' own daemons run, such as rootless containers.
+fn user_managers() -> impl Iterator<Item = ControlGroup> {
+    let entries = |it: PathBuf| it.read_dir().into_iter().flatten().flatten();
+    let users = ControlGroup::find("user.slice").map(|it| it.path().to_owned());
+    (users.into_iter().flat_map(entries))
+        .flat_map(move |it| entries(it.path()))
+        .filter(|it| it.file_name().to_string_lossy().starts_with("user@"))
+        .map(|it| ControlGroup::at(it.path()))
 }
 
 /// Restarts the gate's timer. It never blocks.

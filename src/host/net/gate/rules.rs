@@ -96,7 +96,12 @@ const LOCAL_USERS: Set = Set {
     name: "users",
     ..CGROUPS
 };
-/// The cgroups of the host's daemons.
+/// The cgroups of logins and of systemd. Any other socket belongs to a daemon.
+const BYSTANDERS: Set = Set {
+    name: "bystanders",
+    ..CGROUPS
+};
+/// The cgroups of the daemons that run inside those.
 const DAEMONS: Set = Set {
     name: "daemons",
     ..CGROUPS
@@ -109,7 +114,7 @@ impl Set {
             (Endpoint::Address(IpAddr::V4(ip)), IPV4) => Some(ip.octets().into()),
             (Endpoint::Address(IpAddr::V6(ip)), IPV6) => Some(ip.octets().into()),
             (Endpoint::Port(port), PORTS) => Some(port.to_be_bytes().into()),
-            (Endpoint::Cgroup(id), CGROUPS | OWN_CGROUP | DAEMONS)
+            (Endpoint::Cgroup(id), CGROUPS | OWN_CGROUP | BYSTANDERS | DAEMONS)
             | (Endpoint::LocalUser(id), LOCAL_USERS) => Some(cgroup_match::key(*id).into()),
             _ => None,
         };
@@ -335,6 +340,7 @@ fn add_service_chains(inet: &mut Table<'_>) {
     let reset = reject(libc::NFT_REJECT_TCP_RST, None);
     let reset = [&is_protocol(libc::IPPROTO_TCP)[..], &[reset]].concat();
     inet.add_set(OWN_CGROUP);
+    inet.add_set(BYSTANDERS);
     inet.add_set(DAEMONS);
     inet.add_chain("test", None, by_cgroup(OWN_CGROUP, discard()));
     inet.add_chain("refuse", None, [reset.clone(), vec![discard()]]);
@@ -345,11 +351,19 @@ fn add_service_chains(inet: &mut Table<'_>) {
     let code = DefaultNla::new(REJECT_CODE, vec![libc::NFT_REJECT_ICMPX_PORT_UNREACH as u8]);
     let unreachable = reject(libc::NFT_REJECT_ICMPX_UNREACH, Some(code));
     inet.add_chain("refuse_local", None, [reset, vec![unreachable]]);
-    let by_party = |if_service, if_daemon| {
+    let by_party = |if_service, if_daemon: Expressions| {
+        // The root is never in the set, so this matches each packet that has a socket.
+        let is_other = [
+            lookup(BYSTANDERS, libc::NFT_LOOKUP_F_INV),
+            if_daemon.clone(),
+        ];
+        let others = cgroup_match::load_keys().take(1);
         by_cgroup(CGROUPS, if_service)
             .chain(by_cgroup(OWN_CGROUP, accept()))
             .chain(by_cgroup(LOCAL_USERS, accept()))
             .chain(by_cgroup(DAEMONS, if_daemon))
+            .chain(by_cgroup(BYSTANDERS, accept()))
+            .chain(others.map(move |load| [load, is_other.clone()].concat()))
     };
     inet.add_chain("from_service", None, [set_priority(FROM_SERVICE)]);
     inet.add_chain("from_daemon", None, [set_priority(FROM_DAEMON)]);
@@ -385,16 +399,18 @@ pub(super) fn cover(tables: GateTables, endpoints: &BTreeSet<Endpoint>) -> Vec<C
     changes.concat()
 }
 
-/// Names the guard's cgroup, whose packets are dropped if they have the mark of the test, and those of
-/// the host's daemons.
+/// Names the guard's cgroup, whose packets are dropped if they have the mark of the test, and those that
+/// tell logins from daemons.
 pub(super) fn set_host_cgroups(
     tables: GateTables,
     own: u64,
+    bystanders: &BTreeSet<Endpoint>,
     daemons: &BTreeSet<Endpoint>,
 ) -> Vec<Change> {
     let name = tables.name();
     let [mut inet, _] = Table::both(&name);
     inet.replace_elements(OWN_CGROUP, &[Endpoint::Cgroup(own)].into());
+    inet.replace_elements(BYSTANDERS, bystanders);
     inet.replace_elements(DAEMONS, daemons);
     inet.changes
 }
