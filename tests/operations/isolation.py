@@ -189,6 +189,10 @@ def shapes(_):
     redis = "redis-server --protected-mode no --save '' --port"
     units = {
         "late.service": f"ExecStart=sh -c \"sleep 0.5; exec {redis} 0 --unixsocket /run/late --unixsocketperm 666\"",
+        "idle.socket": "[Socket]\nListenStream=/run/idle",
+        "idle.service": "ExecStart=perl -e sleep",
+        "git.socket": f"[Socket]\nListenStream={ADDRESS}:7003\nFreeBind=yes",
+        "git.service": "ExecStart=perl -e sleep",
         "job.timer": "[Timer]\nOnCalendar=yearly",
         "job.service": "Type=oneshot\nExecStart=/opt/docker run job",
         "pool.service": "Type=oneshot\nRemainAfterExit=yes\nExecStart=true\n[Unit]\nWants=pool@7001.service",
@@ -200,10 +204,12 @@ def shapes(_):
         (SHARED / "units" / name).write_text(f"{'[Service]' * name.endswith('.service')}\n{text}\n")
     cluster = Cluster("cp /mnt/units/* /etc/systemd/system; ln -s /bin/true /opt/docker")
     old = cluster.any
-    for unit, cause in ("late", "Unix socket"), ("job.timer", "cgroup"):
+    for unit, cause in ("late", "Unix socket"), ("idle.socket", "Unix socket"), ("job.timer", "cgroup"):
         text = old.run(f"crm service add it --unit {unit} && crm service remove it")[1]
         assert cause in text, text
     old.run("crm service add pool --unit pool && crm -F -w resource move pool host1")
+    old.run(f"crm service add git --unit git.socket --ip {ADDRESS}/24 && crm -F -w resource move git host1")
+    old.run(f"systemd-run {redis} 7003 --bind {old.address}")
     cluster.load("primitive slow systemd:slow\nlocation first slow 100: host1")
     need("the start", lambda: ask(old.address))
     time.sleep(3)
@@ -212,6 +218,7 @@ def shapes(_):
     need("the successor", lambda: any(ask(it.address) for it in cluster.hosts[1:]), TAKEOVER_S)
     old.run("systemctl start pool@7002; until ss -Hltn sport 7002 | grep -q .; do sleep 0.1; done; systemctl status slow | grep -q activating")
     assert not any(connects(old.address, it) for it in (PORT, 7001, 7002))
+    assert connects(old.address, 7003), "a bystander has the port of a socket unit on its own address"
     return cluster
 
 

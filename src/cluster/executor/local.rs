@@ -3,6 +3,7 @@
 //! commitments are derived from this information.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -393,14 +394,18 @@ impl LocalResourceTracker {
         };
         let unit = site.unit.clone().unwrap_or_default();
         let ids = (cgroups.iter().chain(&unit.instance_slices)).filter_map(ControlGroup::id);
+        let mut state = self.state();
+        // Another daemon may have the same port on the host's own address.
+        let listeners = (unit.listeners.iter()).filter(|it| !state.has_address(it.ip()));
+        let is_unix_only = examined == Ok(true) || unit.is_local_socket;
         let footprint = Footprint {
             endpoints: (ids.map(Endpoint::Cgroup))
-                .chain(unit.ports.into_iter().map(Endpoint::Port))
-                .chain((examined == Ok(true)).then_some(Endpoint::UnixSockets))
+                .chain(listeners.map(|it| Endpoint::Port(it.port())))
+                .chain(is_unix_only.then_some(Endpoint::UnixSockets))
                 .collect(),
             exposure: (examined.err()).or(unit.has_outside_user.then_some(Exposure::OutsideCgroup)),
         };
-        self.state().set_reach(rsc, footprint, due);
+        state.set_reach(rsc, footprint, due);
     }
 
     fn observe_at(&self, call: &CallObservation, site: &Site, outcome: &Outcome, now: Ticks) {
@@ -448,6 +453,11 @@ impl State {
     fn set_reach(&mut self, rsc: &RscId, footprint: Footprint, due: Mono) {
         let old = self.reach.insert(rsc.clone(), (footprint.clone(), due));
         self.has_new_footprints |= old.is_none_or(|it| it.0 != footprint);
+    }
+
+    /// Whether this address is a resource, which leaves the node by its own rules.
+    fn has_address(&self, ip: IpAddr) -> bool {
+        (self.reach.values()).any(|it| it.0.endpoints.contains(&Endpoint::Address(ip)))
     }
 
     fn set_whole(&mut self, rsc: &RscId, is_whole: bool) {

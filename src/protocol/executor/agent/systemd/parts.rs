@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -56,8 +57,8 @@ pub(super) struct Parts {
     pub(super) real_name: Option<String>,
     /// The slices of the templates whose instances are all parts.
     pub(super) instance_slices: BTreeSet<String>,
-    /// The ports on which systemd listens for them.
-    pub(super) ports: BTreeSet<u16>,
+    /// Where systemd listens for them.
+    pub(super) listeners: BTreeSet<SocketAddr>,
     /// Whether a stop runs a command, which may end something outside the units.
     pub(super) has_stop_command: bool,
     /// Whether a running service stops with them, and is neither a part nor a resource, or a
@@ -208,15 +209,8 @@ impl Parts {
     async fn read_socket(&mut self, stem: &str, unit: &UnitProxy<'_>) -> zbus::Result<bool> {
         let socket = unit.socket().await?;
         let addresses = optional(socket.listen().await)?;
-        let inet = addresses.iter().filter(|it| !it.1.starts_with(['/', '@']));
-        self.ports.extend(inet.filter_map(|it| {
-            it.1.split('%')
-                .next()?
-                .rsplit(':')
-                .next()?
-                .parse::<u16>()
-                .ok()
-        }));
+        let parse = |text: &str| text.split('%').next()?.parse::<SocketAddr>().ok();
+        (self.listeners).extend(addresses.iter().filter_map(|it| parse(&it.1)));
         let accepts = optional(socket.accept().await)?;
         if accepts {
             let stem = stem.split('@').next().unwrap_or(stem);

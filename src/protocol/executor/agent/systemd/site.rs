@@ -1,6 +1,7 @@
 //! Where a unit's processes are. This needs no request, so it works while systemd is reloading.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::Path;
 
 use super::parts::{Parts, SLICE_PREFIX, slice_cgroup};
@@ -17,8 +18,10 @@ pub struct UnitSite {
     pub cgroups: Vec<ControlGroup>,
     /// The slices in which further instances of them would start.
     pub instance_slices: Vec<ControlGroup>,
-    /// The ports on which systemd listens for them.
-    pub ports: BTreeSet<u16>,
+    /// Where systemd listens for them.
+    pub listeners: BTreeSet<SocketAddr>,
+    /// Whether the unit is a socket that has no port.
+    pub is_local_socket: bool,
     /// Whether a restart of a part leaves it in these cgroups.
     pub is_stable: bool,
     /// Whether a service that the gate does not cover uses it on this node, or a job of its own may
@@ -69,7 +72,8 @@ pub fn unit_site(agent_env: &AgentEnvironment, unit: &str) -> Option<UnitSite> {
         has_outside_user: parts.has_outside_user,
         is_on_demand: own.is_trigger(),
         is_plain: own.is_daemon && !parts.has_stop_command,
-        ports: parts.ports,
+        is_local_socket: own.name.ends_with(".socket") && parts.listeners.is_empty(),
+        listeners: parts.listeners,
     })
 }
 
