@@ -13,6 +13,10 @@ pub(crate) const TESTS: &[Test] = &[
         "a_unit_is_cut_off_and_taken_over_before_its_stop_timeout",
         cut_off,
     ),
+    (
+        "a_kernel_without_the_cgroup_match_keeps_the_long_wait",
+        without_match,
+    ),
     ("a_machine_that_runs_a_unit_reboots", reboot),
     ("a_package_upgrade_restarts_no_resource", upgrade),
     ("package_removal_keeps_data_and_purge_deletes_it", remove),
@@ -95,6 +99,27 @@ fn cut_off(cluster: &Cluster) {
     assert!(!cluster.tried(other, &connect).0, "the old copy answers");
     cluster.run(&lost, "pkill -CONT -x systole");
     cluster.settle();
+}
+
+fn without_match(cluster: &Cluster) {
+    database(cluster);
+    let active = cluster.host_of("db", HOSTS[0]);
+    let host = HOSTS.iter().find(|host| **host != active).unwrap();
+    let file = "/etc/modprobe.d/without-match.conf";
+    let restart = |change: String| {
+        cluster.run(host, &format!("{change}; systemctl stop systole; sync"));
+        cluster.power("cut", &[host]);
+        cluster.power("boot", &[host]);
+        cluster.settle();
+    };
+    restart(format!("echo install nft_socket /bin/false >{file}"));
+    cluster.run(host, &format!("crm resource move pg {host}"));
+    answers(cluster, host);
+    cluster.until(host, "crm doctor | grep -q 'kernel cannot cut it off'");
+    let drill = cluster.tried(host, &format!("crm drill --node {host}")).1;
+    assert!(drill.contains("stop budget"), "{drill}");
+    cluster.run(host, "crm resource clear pg");
+    restart(format!("rm {file}"));
 }
 
 fn reboot(cluster: &Cluster) {
