@@ -98,9 +98,14 @@ impl ProcessTable {
         })
     }
 
-    pub(super) fn is_alive(&self, process: &Process) -> bool {
+    /// Whether an outsider is alive and still unexplained. systemd puts a process into its unit's
+    /// cgroup only after the fork.
+    pub(super) fn remains_outsider(&self, process: &Process) -> bool {
+        let has_unit =
+            || (self.cgroup_of(process.pid)).is_some_and(|it| systemd::runs_by_itself(&it));
         self.process(process.pid)
             .is_some_and(|now| now.started == process.started)
+            && !(process.parent == 1 && has_unit())
     }
 
     fn cgroup_of(&self, pid: u32) -> Option<String> {

@@ -512,7 +512,7 @@ impl State {
         // One surviving process rules out containment, so the others need not be read.
         while stray
             .outsiders
-            .pop_if(|it| !self.processes.is_alive(it))
+            .pop_if(|it| !self.processes.remains_outsider(it))
             .is_some()
         {}
         match stray.outsiders.last() {

@@ -123,6 +123,22 @@ fn helper_in_the_cgroup_does_not_contain_a_service_outside() {
 }
 
 #[test]
+fn a_process_that_systemd_has_not_yet_put_into_its_unit_causes_no_lasting_doubt() {
+    let host = Host::new();
+    let process = host.dir.path().join("proc/21");
+    host.run("db", Verb::Start, || {
+        host.spawn(20, "postgres", 1_001, "db");
+        host.spawn(21, "systemd", 1_002, "init.scope");
+        let stat = fs::read_to_string(process.join("stat")).unwrap();
+        fs::write(process.join("stat"), stat.replace("S 10 ", "S 1 ")).unwrap();
+    });
+    assert!(!host.is_contained("db"));
+    let unit = "0::/system.slice/system-systole_part.slice/part.service\n";
+    fs::write(process.join("cgroup"), unit).unwrap();
+    assert!(host.is_contained("db"));
+}
+
+#[test]
 fn the_delivery_of_an_alert_causes_no_doubt() {
     let host = Host::new();
     host.run("db", Verb::Start, || {
