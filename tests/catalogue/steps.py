@@ -104,7 +104,7 @@ def upgrade(life):
         print(text)
         if code:
             life.fault("command", f"apt fails on {host.name}: {summary(text)}")
-    # The package stops the service while it is unpacked. To the cluster, that looks like a failure.
+    # The package stops the service while it is unpacked, which a monitor may notice.
     return Expected(life.allowance(time.monotonic() - life.began, stops=1), opens_problem=None)
 
 

@@ -191,7 +191,24 @@ def adoptions():
     return cluster
 
 
-CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts, handovers, escapes, adoptions)}
+def upgrades():
+    """A unit that a package has stopped is left to the package, but only while that runs."""
+    cluster = build("systemd:app")
+    first = cluster.any
+    hold = "import fcntl, os, sys; file = open('/var/lib/dpkg/lock-frontend', 'w'); fcntl.lockf(file, fcntl.LOCK_EX); sys.exit(os.system(sys.argv[1]) != 0)"
+    first.run(f'/usr/bin/python3 -c "{hold}" "systemctl stop app; sleep 12; ! systemctl is-active app && systemctl start app"')
+    time.sleep(6)
+    assert active(cluster, "app") == ["host1"] and "fail-count" not in first.output("cibadmin -Q -o status")
+    first.run(f'/usr/bin/python3 -c "{hold}" "systemctl stop app; sleep 6"')
+    need("the recovery", lambda: active(cluster, "app") == ["host1"], 10)
+    # A crash is no part of an upgrade.
+    cluster.settle()
+    first.run("crm -w resource cleanup r0; sleep 2")
+    first.run(f'/usr/bin/python3 -c "{hold}" "systemctl kill -s KILL app; sleep 12; systemctl is-active app"')
+    return cluster
+
+
+CASES = {it.__name__: it for it in (stops, queued_stops, permits, parts, handovers, escapes, adoptions, upgrades)}
 
 if __name__ == "__main__":
     enter(Path(sys.argv[1]).resolve())

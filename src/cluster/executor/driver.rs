@@ -652,6 +652,20 @@ impl ExecutorDriver {
                             never = &mut watch_start => match never {},
                         };
                     }
+                    if let Some((_, call)) = &unit
+                        && call.monitors_running_service()
+                        && !is_first_run
+                        && outcome.rc != OcfExit::OK
+                    {
+                        let has_waited = tokio::select! {
+                            has_waited = systemd::await_upgrade(&agent_env, call) => has_waited,
+                            () = &mut stop => false,
+                        };
+                        if has_waited {
+                            outcome =
+                                run_agent(&agent_env, call.clone(), None, None, &mut stop).await;
+                        }
+                    }
                     if let Some(stray_stop) = stray_stop {
                         outcome = stray_stop.run(&agent_env, outcome, stop).await;
                     }

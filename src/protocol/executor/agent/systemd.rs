@@ -17,6 +17,7 @@ mod site;
 mod state_changes;
 mod stop;
 pub mod unit_gate;
+mod upgrade;
 
 use std::future::Future;
 use std::time::Duration;
@@ -41,6 +42,8 @@ pub use scopes::user_change_sessions;
 #[doc(hidden)]
 pub use site::{UnitSite, is_idle_program, kill_cgroup, runs_by_itself, unit_site};
 pub use state_changes::UnitChanges;
+#[doc(hidden)]
+pub use upgrade::await_upgrade;
 
 /// Internal action that kills a unit if the unit has not stopped by the stop deadline. No agent
 /// implements this action.
