@@ -6,7 +6,7 @@ use crate::{
     cib::{Cib, edit::conditional_patch, patch},
     clock,
     failure::Failure,
-    rpc::{AdminRequest, AdminResponse},
+    ops::secrets,
     terms::CrmExit,
     xml::Element,
 };
@@ -14,13 +14,15 @@ use crate::{
 use super::{
     dry_run::EvaluatedChange,
     fencing::missing_fence_device_warning,
+    objections::{Objection, Refusal, Stage, Terms, review},
     plan::{Mark, Plan, config_version},
     request::ChangeRequest,
     reversal::undo_comment,
+    unconfirmed::release_undone,
 };
 
 /// Maximum number of attempts of a write that races with other changes.
-pub const MAX_ATTEMPTS: usize = 100;
+const MAX_ATTEMPTS: usize = 100;
 
 /// Options for a commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,8 +31,10 @@ pub struct CommitOptions {
     pub shown: Option<Mark>,
     /// Whether any change of the configuration since the preview rejects the commit.
     pub requires_version: bool,
-    /// Whether to take values from other changes without a preview that has named them.
-    pub force: bool,
+    /// What the user accepts, and the secrets to store.
+    pub terms: Terms,
+    /// Whether to stop before the write.
+    pub is_dry_run: bool,
     /// Comment for the configuration history.
     pub comment: Option<String>,
     /// Seconds after which the change is rolled back unless confirmed.
@@ -44,6 +48,8 @@ pub struct CommitOutcome {
     pub changed: bool,
     /// Notes for the user.
     pub notes: Vec<String>,
+    /// The objections that did not prevent it.
+    pub accepted: Vec<Objection>,
 }
 
 /// Reason why a change was not committed.
@@ -51,8 +57,16 @@ pub struct CommitOutcome {
 pub enum CommitRejection {
     /// The change is invalid, not permitted, or based on another configuration.
     Failed(Failure),
+    /// The change needs a consent that the user has not given.
+    Refused(Refusal),
     /// The change would now have a different effect from the previewed one. Holds the new plan.
     Otherwise(Box<Plan>),
+}
+
+impl From<Refusal> for CommitRejection {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
 }
 
 impl From<Failure> for CommitRejection {
@@ -69,20 +83,6 @@ pub fn commit(
     access: &mut dyn Access,
     change: &ChangeRequest,
     options: &CommitOptions,
-) -> Result<CommitOutcome, CommitRejection> {
-    commit_with_check(access, change, options, |_, _, _| Ok(Vec::new()))
-}
-
-/// Like [`commit`], but first passes the old and the new CIB of a configuration write to `check`,
-/// which rejects the change or returns further notes.
-///
-/// # Errors
-/// Returns the reason why nothing was changed.
-pub fn commit_with_check(
-    access: &mut dyn Access,
-    change: &ChangeRequest,
-    options: &CommitOptions,
-    mut check: impl FnMut(&mut dyn Access, &Element, &Element) -> Result<Vec<String>, Failure>,
 ) -> Result<CommitOutcome, CommitRejection> {
     match change {
         ChangeRequest::Undo { number } => {
@@ -105,34 +105,88 @@ pub fn commit_with_check(
         if !clock::effective_options(&old).ignores_quorum() {
             require_quorum(access)?;
         }
-        let mut evaluated = change.evaluate(access, old)?;
-        let notes = check(access, evaluated.old.root(), evaluated.final_cib())?;
-        evaluated.notes.extend(notes);
-        match &options.shown {
-            Some(preview) => ensure_same_plan(access, change, &evaluated, preview)?,
-            None if options.force || evaluated.conflicts.is_empty() => {}
-            None => {
-                let hint =
-                    "review the plan and send its version and digest, or send \"force\": true";
-                return Err(conflict_error(&evaluated.conflicts).with_hint(hint).into());
-            }
-        }
+        let evaluated = change.evaluate(access, old, options.terms.consent.is_forced)?;
+        let accepted = check(access, change, &evaluated, options)?;
         let (old, new) = (evaluated.old.root(), evaluated.final_cib());
         let changed = !patch::diff(old, new).changes.is_empty();
         if !changed {
             require_quorum(access)?;
         }
-        let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);
-        if !changed || write_if_unchanged(access, old, new, options.confirm_within_s)? {
-            if let ChangeRequest::Undo { number } = change {
+        let mut notes = evaluated.notes.clone();
+        if options.is_dry_run || write(access, (old, new), options, changed, &mut notes)? {
+            if let ChangeRequest::Undo { number } = change
+                && !options.is_dry_run
+            {
                 release_undone(access, *number);
             }
-            let notes = evaluated.notes.into_iter().chain(evaluated.conflicts);
-            let notes = notes.chain(fencing_warning).collect();
-            return Ok(CommitOutcome { changed, notes });
+            let warning = access
+                .live()
+                .then(|| missing_fence_device_warning(old, new));
+            notes.extend(warning.flatten().map(str::to_owned));
+            return Ok(CommitOutcome {
+                changed,
+                notes,
+                accepted,
+            });
         }
     }
     Err(outdated_error("the configuration kept changing during the commit").into())
+}
+
+/// Returns the objections to a change, if the user has accepted them all.
+fn check(
+    access: &mut dyn Access,
+    change: &ChangeRequest,
+    evaluated: &EvaluatedChange,
+    options: &CommitOptions,
+) -> Result<Vec<Objection>, CommitRejection> {
+    let stage = match &options.shown {
+        Some(preview) => {
+            ensure_same_plan(access, change, evaluated, preview).map(|()| Stage::AfterPreview)?
+        }
+        None => Stage::Direct,
+    };
+    let (objections, _) = review(access, change, evaluated, &options.terms, stage);
+    options.terms.consent.check(&objections)?;
+    Ok(objections)
+}
+
+/// Writes the change and stores its secrets: new ones first, so that no start misses one, and those in
+/// use afterwards, so that a rejected write changes nothing. Returns false if another change came first.
+fn write(
+    access: &mut dyn Access,
+    (old, new): (&Element, &Element),
+    options: &CommitOptions,
+    is_changed: bool,
+    notes: &mut Vec<String>,
+) -> Result<bool, Failure> {
+    let (all, is_forced) = (
+        options.terms.secrets.iter(),
+        options.terms.consent.is_forced,
+    );
+    let (used, unused): (Vec<_>, Vec<_>) = all.partition(|it| secrets::is_in_use(old, it));
+    // A rollback restores only the configuration.
+    if let Some(secret) = used.first().filter(|_| options.confirm_within_s.is_some()) {
+        let text = format!(
+            "nothing was changed: --confirm-within could not restore the current secret {}.{}",
+            secret.rsc, secret.param
+        );
+        return Err(Failure::usage(text).with_hint(
+            "apply and confirm the file with the current secret first, then apply it with the new \
+             one and without --confirm-within",
+        ));
+    }
+    for secret in unused {
+        notes.extend(secrets::distribute(access, secret, is_forced)?);
+    }
+    if is_changed && !write_if_unchanged(access, old, new, options.confirm_within_s)? {
+        return Ok(false);
+    }
+    for secret in used {
+        notes.extend(secrets::distribute(access, secret, is_forced)?);
+        notes.extend(secrets::old_value_warning(access, &secret.rsc)?);
+    }
+    Ok(true)
 }
 
 fn ensure_same_plan(
@@ -167,9 +221,9 @@ fn perform_action(
             .with_hint("omit the confirmation timeout")
             .into());
     }
-    if let Some(preview) = &options.shown {
-        let evaluated = change.evaluate(access, old)?;
-        ensure_same_plan(access, change, &evaluated, preview)?;
+    if options.shown.is_some() || !options.terms.consent.refuses.is_empty() {
+        let evaluated = change.evaluate(access, old, options.terms.consent.is_forced)?;
+        check(access, change, &evaluated, options)?;
     }
     Ok(perform_without_preview(access, change)?)
 }
@@ -198,6 +252,7 @@ pub fn perform_without_preview(
         | ChangeRequest::Edit(_)
         | ChangeRequest::Delete { .. }
         | ChangeRequest::Based { .. }
+        | ChangeRequest::Session(_)
         | ChangeRequest::Undo { .. }
         | ChangeRequest::Rollback { .. } => {
             let command = change.command_line();
@@ -208,15 +263,13 @@ pub fn perform_without_preview(
     Ok(CommitOutcome {
         changed: true,
         notes,
+        accepted: Vec::new(),
     })
 }
 
 /// Changes the CIB `old` into `new`, with a rollback after `within_s` seconds if that is given. Returns false, and
 /// writes nothing, if the configuration is no longer that of `old`.
-///
-/// # Errors
-/// Fails if the write is rejected.
-pub fn write_if_unchanged(
+pub(super) fn write_if_unchanged(
     access: &mut dyn Access,
     old: &Element,
     new: &Element,
@@ -242,14 +295,6 @@ pub fn write_if_unchanged(
     }
 }
 
-/// Returns the error for a change that would take values from other changes.
-pub fn conflict_error(conflicts: &[String]) -> Failure {
-    Failure::new(
-        CrmExit::UNSAFE,
-        format!("nothing was changed: {}", conflicts.join(". ")),
-    )
-}
-
 /// Returns the error for a commit that was rejected as outdated.
 pub fn outdated_error(why: &str) -> Failure {
     Failure::new(CrmExit::OLD, format!("nothing was changed: {why}"))
@@ -265,38 +310,4 @@ fn ensure_preview_current(previewed: &str, now: &Cib) -> Result<(), Failure> {
     Err(outdated_error(&format!(
         "the change was prepared for configuration version {previewed}, but the current version is {now}"
     )))
-}
-
-/// Ends the wait for the confirmation of a change that has been undone.
-pub fn release_undone(access: &mut dyn Access, number: u64) {
-    let status = crate::ops::cluster::cluster_status(access);
-    if status.is_ok_and(|it| it.trial.is_some_and(|it| it.number == number)) {
-        // If this fails, the timer finds nothing to undo.
-        let _ = resolve_unconfirmed_change(access, Some(number), true, "");
-    }
-}
-
-/// Confirms or rolls back the unconfirmed change with this number, or else the caller's own. Returns the later values
-/// that a rollback has kept.
-///
-/// # Errors
-/// Fails if no such change is awaiting confirmation. Fails with `CrmExit::UNSAFE` if it is another user's and is not
-/// named, or if later changes depend on one that is to be rolled back.
-pub fn resolve_unconfirmed_change(
-    access: &mut dyn Access,
-    number: Option<u64>,
-    keep: bool,
-    comment: &str,
-) -> Result<Vec<String>, Failure> {
-    let comment = comment.to_owned();
-    Ok(
-        match access.ask(AdminRequest::EndTrial {
-            keep,
-            comment,
-            number,
-        })? {
-            AdminResponse::Text(notes) => notes.lines().map(str::to_owned).collect(),
-            _ => Vec::new(),
-        },
-    )
 }

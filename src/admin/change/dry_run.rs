@@ -8,7 +8,6 @@ use crate::{
     cib::{
         Cib,
         edit::{ConfigEdit, Resolution, configuration_of, with_configuration},
-        upgrade,
     },
     clock,
     failure::Failure,
@@ -65,34 +64,30 @@ impl ChangeRequest {
     /// # Errors
     /// Fails if the change is invalid.
     pub fn apply_to_copy(&self, access: &mut dyn Access, old: Cib) -> Result<Cib, Failure> {
-        Ok(Cib::new(self.evaluate(access, old)?.final_cib().clone()))
+        Ok(Cib::new(
+            self.evaluate(access, old, false)?.final_cib().clone(),
+        ))
     }
 
-    /// Like [`Self::apply_to_copy`], but also returns the notes for the user.
-    ///
-    /// # Errors
-    /// Fails if the change is invalid.
-    pub fn try_on_copy(
-        &self,
-        access: &mut dyn Access,
-        old: Cib,
-    ) -> Result<(Cib, Vec<String>), Failure> {
-        let evaluated = self.evaluate(access, old)?;
-        Ok((Cib::new(evaluated.final_cib().clone()), evaluated.notes))
-    }
-
-    /// Evaluates the change against this CIB.
+    /// Evaluates the change against this CIB. With `is_forced`, the errors of the validation are notes.
     pub(super) fn evaluate(
         &self,
         access: &mut dyn Access,
         old: Cib,
+        is_forced: bool,
     ) -> Result<EvaluatedChange, Failure> {
         let (mut notes, mut conflicts) = (Vec::new(), Vec::new());
+        let validate_session = |session: &ConfigSession, notes: &mut Vec<String>| {
+            let new = session.result();
+            let findings = validate::validate_load(old.root(), &new, session.has_import);
+            notes.extend(judge_findings(findings, is_forced)?);
+            Ok::<_, Failure>(new)
+        };
         let steps = match self {
             Self::Batch(all) => {
                 let mut cib = old.clone();
                 for change in all {
-                    let evaluated = change.evaluate(access, cib)?;
+                    let evaluated = change.evaluate(access, cib, is_forced)?;
                     cib = Cib::new(evaluated.final_cib().clone());
                     notes.extend(evaluated.notes);
                     conflicts.extend(evaluated.conflicts);
@@ -126,12 +121,12 @@ impl ChangeRequest {
                 notes.extend(delete_object(&mut session.document, id)?);
                 vec![validate_session(&session, &mut notes)?]
             }
-            Self::AddService { service, force } => {
+            Self::AddService(service) => {
                 let mut session = ConfigSession::new(old.clone());
                 notes.extend(service.add_to(&mut session)?);
                 notes.extend(service.prefer_present_node(access, &mut session)?);
                 let new = validate_session(&session, &mut notes)?;
-                if !force {
+                if !is_forced {
                     notes.extend(require_ready_nodes(access, old.root(), &new)?);
                 }
                 vec![new]
@@ -155,10 +150,17 @@ impl ChangeRequest {
             }
             Self::Based { base, change } => {
                 let base = with_configuration(old.root(), base.clone());
-                let own = change.evaluate(access, Cib::new(base.clone()))?;
+                let own = change.evaluate(access, Cib::new(base.clone()), is_forced)?;
                 let new;
                 (new, conflicts) = rebase(&ConfigEdit::between(&base, own.final_cib()), old.root());
                 notes = own.notes;
+                vec![new]
+            }
+            Self::Session(pending) => {
+                let new;
+                (new, conflicts) = rebase(&pending.edit, old.root());
+                let findings = validate::validate_load(old.root(), &new, pending.has_import);
+                notes = judge_findings(findings, is_forced)?;
                 vec![new]
             }
             Self::Resource { id, operation } => {
@@ -261,18 +263,16 @@ fn with_node_off(old: &Cib, name: &str) -> Result<Element, Failure> {
     Ok(working_cib.cib().clone())
 }
 
-/// Validates a session's changes and returns the resulting CIB.
-fn validate_session(session: &ConfigSession, notes: &mut Vec<String>) -> Result<Element, Failure> {
-    let new = session.changed();
-    // `ms` creates a promotable clone in the current schema.
-    let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
-    let findings = validate::validate_load(session.base.root(), &new, session.has_import);
-    let (errors, warnings): (Vec<ValidationFinding>, Vec<ValidationFinding>) =
-        findings.into_iter().partition(|it| it.wrong.is_some());
-    notes.extend(warnings.into_iter().map(|finding| finding.text));
+/// Returns the warnings of a validation, or fails with its errors unless they are forced.
+pub fn judge_findings(
+    findings: Vec<ValidationFinding>,
+    is_forced: bool,
+) -> Result<Vec<String>, Failure> {
+    let (errors, warnings): (Vec<_>, Vec<_>) =
+        (findings.into_iter()).partition(|it| it.wrong.is_some() && !is_forced);
     let mut errors = errors.into_iter();
     let Some(first) = errors.next() else {
-        return Ok(new);
+        return Ok(warnings.into_iter().map(|it| it.text).collect());
     };
     let others: Vec<String> = errors.map(|finding| finding.text).collect();
     let mut help: Vec<String> = first.cure.into_iter().collect();

@@ -12,23 +12,22 @@ mod dry_run;
 mod failover_time;
 mod fencing;
 pub mod form;
-pub mod harm;
+pub mod objections;
 mod obstacles;
 mod plan;
 mod request;
 pub mod reversal;
-pub mod risks;
 pub mod rolling_restart;
 mod service;
+pub mod trial;
+mod unconfirmed;
 
 pub use crate::ops::load::{InputFormat, LoadMode};
-pub use commit::perform_without_preview;
 pub use commit::{
-    CommitOptions, CommitOutcome, CommitRejection, MAX_ATTEMPTS, commit, commit_with_check,
-    conflict_error, outdated_error, release_undone, resolve_unconfirmed_change, write_if_unchanged,
+    CommitOptions, CommitOutcome, CommitRejection, commit, outdated_error, perform_without_preview,
 };
 pub use copy::InMemoryCib;
-pub use dry_run::rebase;
+pub use dry_run::{judge_findings, rebase};
 pub use failover_time::describe_failover;
 pub use fencing::{
     is_two_node_mode, manual_confirmation_warning, missing_fence_device_warning,
@@ -36,11 +35,11 @@ pub use fencing::{
 };
 pub use obstacles::why_move_fails;
 pub use plan::{
-    GuardRail, Interrupted, Mark, Plan, config_version, configuration_diff, digest, forecast_steps,
-    plan, plan_with_check, query_quorum,
+    GuardRail, Interrupted, Mark, Plan, config_version, forecast_steps, plan, query_quorum,
 };
 pub use request::{ChangeRequest, MoveLifetime, NodeOperation, ResourceOperation};
 pub use service::{NewService, await_service, remove_service};
+pub use unconfirmed::{EndRejection, resolve_unconfirmed_change};
 
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,4 @@
-//! Preview of a change for the REST API and the web UI. The crm shell shows the same information
-//! before it prompts.
+//! The preview of a change.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +9,7 @@ use crate::{
         self, ChangeWarning, Forecast, ForecastObject, Interruption, PlacementMap,
     },
     analysis::quorum::VoterAvailability,
-    cib::{Cib, Version},
+    cib::{Cib, Version, patch},
     clock,
     failure::Failure,
     language::secret::CHANGED_MASK,
@@ -24,9 +23,10 @@ use crate::{
 use super::{
     dry_run::EvaluatedChange,
     fencing::{is_two_node_mode, missing_fence_device_warning},
+    objections::{Objection, ObjectionKind, Stage, Terms, review},
     obstacles::why_ineffective,
     request::{ChangeRequest, NodeOperation},
-    risks::{DeviceCheck, try_on_nodes},
+    trial::Trial,
 };
 
 /// Identifies a previewed plan, so that a commit has exactly the previewed effect.
@@ -70,12 +70,21 @@ pub struct Plan {
     /// Why the action would not have the requested effect. It is also among the notes.
     #[serde(skip)]
     pub obstacle: Option<String>,
-    /// Where each resource runs afterwards.
+    /// Whether the change writes anything.
     #[serde(skip)]
-    pub placement: PlacementMap,
+    pub changes_cib: bool,
     /// For a standby, whether the node can then be powered off without any effect on services.
     #[serde(skip)]
     pub may_power_off: bool,
+    /// What speaks against the change.
+    #[serde(skip)]
+    pub objections: Vec<Objection>,
+    /// What the nodes have found.
+    #[serde(skip)]
+    pub trial: Trial,
+    /// The simulation behind the other fields.
+    #[serde(skip)]
+    pub forecast: Forecast,
 }
 
 /// Temporary or permanent downtime of a service.
@@ -124,12 +133,9 @@ impl From<&Interruption> for Interrupted {
 }
 
 impl GuardRail {
-    /// Returns the warning for a conflict with another change.
-    pub fn conflict(text: String) -> Self {
-        Self {
-            kind: "conflict",
-            text,
-        }
+    fn new(kind: &'static str, text: &str) -> Self {
+        let text = text.to_owned();
+        Self { kind, text }
     }
 }
 
@@ -146,6 +152,11 @@ impl Plan {
     /// Whether the plan affects neither the configuration nor any resource.
     pub fn is_noop(&self) -> bool {
         self.diff.is_empty() && self.actions == 0
+    }
+
+    /// Returns where each resource runs afterwards.
+    pub fn placement(&self) -> &PlacementMap {
+        &self.forecast.placement
     }
 
     /// Forecasts an evaluated change.
@@ -192,8 +203,12 @@ impl Plan {
             &diff
         };
         let digest = digest(&predicted, old, identifying, &evaluated.conflicts);
-        let conflicts = evaluated.conflicts.iter().cloned().map(GuardRail::conflict);
-        let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);
+        let conflicts = (evaluated.conflicts.iter()).map(|it| GuardRail::new("conflict", it));
+        let fencing_warning = (access
+            .live()
+            .then(|| missing_fence_device_warning(old, new))
+            .flatten())
+        .map(str::to_owned);
         let notes = evaluated.notes.iter().cloned().chain(fencing_warning);
         Ok(Self {
             mark: Mark {
@@ -217,14 +232,17 @@ impl Plan {
             due_anyway: predicted.due_anyway,
             notes: notes.chain(obstacle.clone()).chain(quorum_note).collect(),
             obstacle,
-            placement: predicted.placement,
+            changes_cib: !patch::diff(old, new).changes.is_empty(),
             may_power_off,
+            objections: Vec::new(),
+            trial: Trial::default(),
+            forecast: predicted,
         })
     }
 }
 
 /// Returns the difference between the configurations of two CIBs, with secrets masked; empty if there is none.
-pub fn configuration_diff(old: &Element, new: &Element) -> String {
+fn configuration_diff(old: &Element, new: &Element) -> String {
     match (old.child("configuration"), new.child("configuration")) {
         (Some(before), Some(after)) if before != after => {
             masked_diff(&masker_for(old), before, after)
@@ -234,7 +252,7 @@ pub fn configuration_diff(old: &Element, new: &Element) -> String {
 }
 
 /// Returns what identifies a plan. Other changes and pending actions alter it only if they alter what this change does.
-pub fn digest(predicted: &Forecast, old: &Element, diff: &str, conflicts: &[String]) -> String {
+fn digest(predicted: &Forecast, old: &Element, diff: &str, conflicts: &[String]) -> String {
     let lines = Vec::from_iter(diff.lines().filter(|it| it.starts_with(['+', '-'])));
     // A mask does not show whether another user has changed the value again.
     let is_blind = lines.iter().any(|it| it.contains(CHANGED_MASK)) || !conflicts.is_empty();
@@ -256,36 +274,28 @@ pub fn config_version(cib: &Cib) -> String {
 /// # Errors
 /// Fails if the change is invalid, if the node has no quorum, or if the user may not read enough of
 /// the CIB to compute its effect.
-pub fn plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<Plan, Failure> {
-    plan_with_check(access, change, |_, _| Ok(Vec::new()))
-}
-
-/// Like [`plan`], but first passes the old and the new CIB to `check`, which rejects the change or
-/// returns further notes.
-///
-/// # Errors
-/// As for [`plan`], or the error from `check`.
-pub fn plan_with_check(
+pub fn plan(
     access: &mut dyn Access,
     change: &ChangeRequest,
-    check: impl FnOnce(&Element, &Element) -> Result<Vec<String>, Failure>,
+    terms: &Terms,
 ) -> Result<Plan, Failure> {
     let old = access.deciding()?;
     if !change.can_restore_quorum() {
         require_quorum(access)?;
     }
-    let mut evaluated = change.evaluate(access, old)?;
-    let notes = check(evaluated.old.root(), evaluated.final_cib())?;
-    evaluated.notes.extend(notes);
+    let evaluated = change.evaluate(access, old, terms.consent.is_forced)?;
     let mut plan = Plan::new(access, change, &evaluated)?;
-    let trial = try_on_nodes(
-        access,
-        evaluated.old.root(),
-        evaluated.final_cib(),
-        DeviceCheck::Parameters,
-    );
-    plan.guard_rails.extend(trial.risks);
-    plan.notes.extend(trial.unchecked);
+    (plan.objections, plan.trial) = review(access, change, &evaluated, terms, Stage::Preview);
+    let rails = plan.forecast.rails.iter().map(ToString::to_string);
+    let risks = rails.chain(plan.trial.risks.iter().cloned());
+    (plan.objections).extend(risks.map(|it| Objection::new(ObjectionKind::Risk, it)));
+    let faults = plan.trial.risks.iter();
+    (plan.guard_rails).extend(faults.map(|it| GuardRail::new("validation", it)));
+    if !(plan.forecast.rails.iter()).any(|it| matches!(it, ChangeWarning::Cycle(_))) {
+        let cycles = (plan.objections.iter()).filter(|it| it.kind == ObjectionKind::Cycle);
+        (plan.guard_rails).extend(cycles.map(|it| GuardRail::new("cycle", &it.text)));
+    }
+    plan.notes.extend(plan.trial.unchecked.clone());
     Ok(plan)
 }
 

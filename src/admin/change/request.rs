@@ -1,12 +1,15 @@
 //! Requested changes: a configuration text, an edit or deletion of one object, a rollback, or an
 //! action on a resource or node. Each has an equivalent shell command.
 
+use std::collections::BTreeSet;
+
 use super::form::ObjectEdit;
 use crate::{
     access::Access,
-    cib::Cib,
+    cib::{Cib, edit::ConfigEdit},
     failure::Failure,
     ops::{
+        configuration::ConfigSession,
         conflicts,
         load::{InputFormat, LoadMode},
         moves::{self, MoveRequest, default_expiry, expiry_after},
@@ -53,6 +56,8 @@ pub enum ChangeRequest {
         /// The change.
         change: Box<ChangeRequest>,
     },
+    /// The pending changes of a session.
+    Session(PendingEdit),
     /// An action on a resource.
     Resource {
         /// Id of the resource.
@@ -68,12 +73,7 @@ pub enum ChangeRequest {
         operation: NodeOperation,
     },
     /// Add a service.
-    AddService {
-        /// Its parts.
-        service: super::NewService,
-        /// Whether to add it even if a node lacks something.
-        force: bool,
-    },
+    AddService(super::NewService),
     /// Stop a service and delete it.
     RemoveService {
         /// Its name.
@@ -81,6 +81,24 @@ pub enum ChangeRequest {
     },
     /// Several changes in order. Changes of the configuration are written as one.
     Batch(Vec<ChangeRequest>),
+}
+
+/// An edit of the configuration that a client has made on its own copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PendingEdit {
+    pub(super) edit: ConfigEdit,
+    omitted: BTreeSet<String>,
+    pub(super) has_import: bool,
+}
+
+impl From<&ConfigSession> for ChangeRequest {
+    fn from(session: &ConfigSession) -> Self {
+        Self::Session(PendingEdit {
+            edit: ConfigEdit::between(session.base.root(), &session.result()),
+            omitted: session.omitted.clone(),
+            has_import: session.has_import,
+        })
+    }
 }
 
 /// An action on a resource.
@@ -170,21 +188,23 @@ pub enum MoveLifetime {
 }
 
 impl ChangeRequest {
-    /// Whether a stop that the change causes could be unintended.
-    pub fn may_stop_by_mistake(&self) -> bool {
+    /// Whether it is more than an action, whose name says what it does.
+    pub(super) fn edits_configuration(&self) -> bool {
         match self {
-            Self::Text { .. } | Self::Edit(_) | Self::AddService { .. } => true,
-            Self::Resource { operation, .. } => matches!(
-                operation,
-                ResourceOperation::Move { .. } | ResourceOperation::Ban { .. }
-            ),
-            Self::Batch(changes) => changes.iter().any(Self::may_stop_by_mistake),
-            Self::Based { change, .. } => change.may_stop_by_mistake(),
-            Self::Delete { .. }
-            | Self::Rollback { .. }
-            | Self::Undo { .. }
-            | Self::Node { .. }
-            | Self::RemoveService { .. } => false,
+            Self::Batch(changes) => changes.iter().any(Self::edits_configuration),
+            Self::Resource { .. } | Self::Node { .. } | Self::RemoveService { .. } => false,
+            _ => true,
+        }
+    }
+
+    /// Whether it would delete this resource without naming it.
+    pub(super) fn omits(&self, id: &str) -> bool {
+        match self {
+            Self::Text { .. } | Self::Rollback { .. } => true,
+            Self::Session(pending) => pending.omitted.contains(id),
+            Self::Based { change, .. } => change.omits(id),
+            Self::Batch(changes) => changes.iter().any(|it| it.omits(id)),
+            _ => false,
         }
     }
 
@@ -215,7 +235,8 @@ impl ChangeRequest {
                 .map(Self::command_line)
                 .collect::<Vec<_>>()
                 .join("; "),
-            Self::AddService { service, .. } => service.command_line(),
+            Self::AddService(service) => service.command_line(),
+            Self::Session(_) => "crm configure commit".to_owned(),
             Self::RemoveService { name } => format!("crm service remove {name}"),
             Self::Delete { id } => format!("crm configure delete {id}"),
             Self::Rollback { number } => format!("crm cib rollback {number}"),
@@ -238,6 +259,7 @@ impl ChangeRequest {
             | Self::Rollback { .. }
             | Self::Undo { .. }
             | Self::Based { .. }
+            | Self::Session(_)
             | Self::AddService { .. } => false,
             Self::RemoveService { .. } => true,
             Self::Batch(all) => all.iter().any(Self::is_daemon_action),

@@ -20,11 +20,11 @@ use crate::{
 
 /// What the user must know about a reversal.
 #[derive(Debug, Default)]
-pub struct Reversal {
+pub(super) struct Reversal {
     /// The later values that stay.
-    pub notes: Vec<String>,
+    pub(super) notes: Vec<String>,
     /// The later changes that are lost. They need the user's consent.
-    pub conflicts: Vec<String>,
+    pub(super) conflicts: Vec<String>,
 }
 
 /// Returns the edit that takes a change back. It does not add or remove nodes.
@@ -44,7 +44,7 @@ pub fn inverse_of(access: &mut dyn Access, number: u64) -> Result<ConfigEdit, Fa
 }
 
 /// Takes one change back in the session.
-pub fn undo(
+pub(super) fn undo(
     access: &mut dyn Access,
     session: &mut ConfigSession,
     number: u64,
@@ -68,9 +68,9 @@ pub fn undo(
     })
 }
 
-/// Gives the session the configuration after a change. If several users have made changes since, one of them is not the
-/// caller, and all these changes need consent.
-pub fn roll_back(
+/// Gives the session the configuration after a change. If another user has made a change
+/// since, all the later changes need consent.
+pub(super) fn roll_back(
     access: &mut dyn Access,
     session: &mut ConfigSession,
     number: u64,
@@ -79,8 +79,9 @@ pub fn roll_back(
     restore_configuration(session, earlier, &BTreeSet::new());
     let mut later = fetch_entries(access, AdminRequest::Log { last: usize::MAX })?;
     later.retain(|it| it.number > number && !it.user.is_empty());
-    let has_several_authors = later.windows(2).any(|it| it[0].user != it[1].user);
-    let lost = later.iter().filter(|_| has_several_authors);
+    let has_other_author = later.windows(2).any(|it| it[0].user != it[1].user)
+        || (later.iter()).any(|it| it.uid.zip(access.uid()).is_some_and(|(a, b)| a != b));
+    let lost = later.iter().filter(|_| has_other_author);
     Ok(Reversal {
         notes: Vec::new(),
         conflicts: lost
@@ -94,7 +95,7 @@ pub fn roll_back(
 pub const UNDO_COMMENT_PREFIX: &str = "takes back change ";
 
 /// Returns the history comment of an undo.
-pub fn undo_comment(number: u64, reason: Option<&str>) -> String {
+pub(super) fn undo_comment(number: u64, reason: Option<&str>) -> String {
     let reason = reason.map(|why| format!(": {why}")).unwrap_or_default();
     format!("{UNDO_COMMENT_PREFIX}{number}{reason}")
 }

@@ -11,7 +11,7 @@ use systole_protocol::readiness::{FaultKind, ReadinessRequest};
 
 use super::fencing::missing_fence_device_warning;
 use super::form::delete_object;
-use super::risks::{DeviceCheck, try_on_nodes};
+use super::trial::{DeviceCheck, try_on_nodes};
 use crate::{
     access::{Access, edit},
     analysis::{
@@ -564,7 +564,7 @@ mod tests {
             (|it| it.units.clear(), "has no unit"),
             (
                 |it| it.device = Some("/dev/sdb".into()),
-                "needs --device, --directory and --fstype",
+                "needs a device, a directory and a type",
             ),
             (storage, "there is no fence device"),
         ];

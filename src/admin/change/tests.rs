@@ -72,6 +72,7 @@ fn write(cluster: &mut InMemoryCib, work: impl FnOnce(&mut Element)) {
 fn into_failure(rejection: CommitRejection) -> Failure {
     match rejection {
         CommitRejection::Failed(failure) => failure,
+        CommitRejection::Refused(refusal) => refusal.to_failure(""),
         CommitRejection::Otherwise(plan) => panic!("another plan: {plan:?}"),
     }
 }
@@ -81,7 +82,7 @@ fn plan_changes_nothing_and_commit_applies_it() {
     let mut cluster = cluster();
     let before = cluster.0.clone();
     let change = resource_change("vip", ResourceOperation::Stop);
-    let preview = plan(&mut cluster, &change).expect("forecast succeeds");
+    let preview = plan(&mut cluster, &change, &Default::default()).expect("forecast succeeds");
     assert_eq!(cluster.0.root(), before.root());
     assert_eq!(preview.command, "crm resource stop vip");
     assert_eq!(preview.mark.version, config_version(&before));
@@ -107,7 +108,7 @@ fn plan_changes_nothing_and_commit_applies_it() {
     };
     let done = commit(&mut cluster, &change, &options).expect("preview is current");
     assert!(done.changed);
-    let again = plan(&mut cluster, &change).expect("forecast succeeds");
+    let again = plan(&mut cluster, &change, &Default::default()).expect("forecast succeeds");
     assert!(again.diff.is_empty(), "{}", again.diff);
     let old = commit(&mut cluster, &change, &options).expect_err("preview is outdated");
     assert_eq!(into_failure(old).exit, CrmExit::OLD);
@@ -123,7 +124,7 @@ fn status_change_rejects_commit_only_if_plan_differs() {
         ("n1", "1")
     };
     let change = move_change("vip", target);
-    let preview = plan(&mut cluster, &change).expect("forecast succeeds");
+    let preview = plan(&mut cluster, &change, &Default::default()).expect("forecast succeeds");
     assert_eq!(
         preview.command,
         format!("crm resource move vip {target} for 30m")
@@ -179,6 +180,7 @@ fn plans_restart_fencing_and_manual_confirmation() {
     let preview = plan(
         &mut cluster,
         &resource_change("vip", ResourceOperation::Restart),
+        &Default::default(),
     )
     .expect("forecast succeeds");
     assert!(preview.diff.is_empty() && preview.changed.is_empty());
@@ -190,8 +192,12 @@ fn plans_restart_fencing_and_manual_confirmation() {
     assert_eq!(downtime, [("vip", false)]);
 
     let from = runs_on(&mut cluster, "vip").expect("it runs");
-    let preview =
-        plan(&mut cluster, &node(&from, NodeOperation::Fence)).expect("forecast succeeds");
+    let preview = plan(
+        &mut cluster,
+        &node(&from, NodeOperation::Fence),
+        &Default::default(),
+    )
+    .expect("forecast succeeds");
     assert!(
         preview
             .guard_rails
@@ -206,13 +212,21 @@ fn plans_restart_fencing_and_manual_confirmation() {
             .any(|it| it.resource == "vip" && it.fencing)
     );
 
-    let preview =
-        plan(&mut cluster, &node(&from, NodeOperation::Confirm)).expect("forecast succeeds");
+    let preview = plan(
+        &mut cluster,
+        &node(&from, NodeOperation::Confirm),
+        &Default::default(),
+    )
+    .expect("forecast succeeds");
     assert!(preview.is_noop(), "{preview:?}");
     assert!(preview.notes[0].contains("is up"), "{:?}", preview.notes);
 
-    let unknown_node =
-        plan(&mut cluster, &node("n7", NodeOperation::Online)).expect_err("no such node");
+    let unknown_node = plan(
+        &mut cluster,
+        &node("n7", NodeOperation::Online),
+        &Default::default(),
+    )
+    .expect_err("no such node");
     assert_eq!(unknown_node.exit, CrmExit::NO_SUCH);
 }
 
@@ -226,7 +240,11 @@ fn a_preview_says_what_maintenance_prevents() {
             until_reboot: false,
         },
     );
-    assert!(plan(&mut cluster, &standby).unwrap().may_power_off);
+    assert!(
+        plan(&mut cluster, &standby, &Default::default())
+            .unwrap()
+            .may_power_off
+    );
     commit(
         &mut cluster,
         &node(&from, NodeOperation::Maintenance),
@@ -234,7 +252,7 @@ fn a_preview_says_what_maintenance_prevents() {
     )
     .unwrap();
     for change in [standby, resource_change("vip", ResourceOperation::Stop)] {
-        let preview = plan(&mut cluster, &change).unwrap();
+        let preview = plan(&mut cluster, &change, &Default::default()).unwrap();
         assert!(
             preview
                 .obstacle
@@ -259,6 +277,7 @@ fn the_start_of_a_failed_resource_points_to_a_cleanup() {
     let preview = plan(
         &mut cluster,
         &resource_change("db", ResourceOperation::Start),
+        &Default::default(),
     )
     .unwrap();
     assert!(
@@ -273,7 +292,11 @@ fn other_actions_and_changes_do_not_change_a_plan() {
     let mut cluster = cluster();
     let change = resource_change("vip", ResourceOperation::Stop);
     let options = CommitOptions {
-        shown: Some(plan(&mut cluster, &change).unwrap().mark),
+        shown: Some(
+            plan(&mut cluster, &change, &Default::default())
+                .unwrap()
+                .mark,
+        ),
         ..CommitOptions::default()
     };
     // The new resource's start is due from now on.
@@ -294,14 +317,14 @@ fn text_updates_or_replaces_and_errors_have_a_location() {
     };
     let mut cluster = cluster();
     let more = text("primitive web ocf:systole:Dummy", LoadMode::Update);
-    let preview = plan(&mut cluster, &more).expect("forecast succeeds");
+    let preview = plan(&mut cluster, &more, &Default::default()).expect("forecast succeeds");
     assert!(
         preview.summary.iter().any(|line| line.contains("web")),
         "{preview:?}"
     );
     assert_eq!(preview.guard_rails, []);
     let less = text("primitive web ocf:systole:Dummy", LoadMode::Replace);
-    let preview = plan(&mut cluster, &less).expect("forecast succeeds");
+    let preview = plan(&mut cluster, &less, &Default::default()).expect("forecast succeeds");
     assert!(
         preview
             .guard_rails
@@ -312,6 +335,7 @@ fn text_updates_or_replaces_and_errors_have_a_location() {
     let error = plan(
         &mut cluster,
         &text("primitive web\nprimitve x y", LoadMode::Update),
+        &Default::default(),
     );
     let error = error.expect_err("unknown keyword is rejected");
     assert_eq!(error.exit, CrmExit::CONFIG);
@@ -518,7 +542,10 @@ fn a_restart_on_another_node_is_another_plan() {
             forecast::simulate_until_stable(cluster.0.root(), &clock::input_at(clock::wall_s()));
         let mut cluster = InMemoryCib(Cib::new(run.unwrap().cib));
         let restart = resource_change("db", ResourceOperation::Restart);
-        plan(&mut cluster, &restart).unwrap().mark.digest
+        plan(&mut cluster, &restart, &Default::default())
+            .unwrap()
+            .mark
+            .digest
     };
     assert_ne!(digest_on("n1"), digest_on("n2"));
 }

@@ -23,8 +23,6 @@ pub struct ConfigSession {
     pub document: Document,
     /// The resources that a text has deleted by omitting them, rather than by naming them.
     pub omitted: BTreeSet<String>,
-    /// The option that lets a script delete the omitted resources that run.
-    pub consent_option: &'static str,
     /// Whether the pending changes include a configuration that was exported or stored, not typed.
     pub has_import: bool,
 }
@@ -40,7 +38,6 @@ impl ConfigSession {
             document: Document::new(configuration),
             base,
             omitted: BTreeSet::new(),
-            consent_option: "--force",
             has_import: false,
         }
     }
@@ -50,6 +47,12 @@ impl ConfigSession {
         let mut root = self.base.root().clone();
         *root.child_or_new("configuration") = self.document.configuration().clone();
         root
+    }
+
+    /// Like [`Self::changed`], in the current syntax: `ms` creates a promotable clone.
+    pub fn result(&self) -> Element {
+        let new = self.changed();
+        upgrade::convert_obsolete_syntax(&new).unwrap_or(new)
     }
 
     /// Edits the complete CIB as a tree; only changes to the configuration section are kept.
@@ -69,6 +72,19 @@ impl ConfigSession {
     pub fn is_changed(&self) -> bool {
         self.base.configuration() != Some(self.document.configuration())
     }
+}
+
+/// Returns the primitives and bundles that are in the configuration `old`, but not in `new`.
+/// Removing a group or a clone around them deletes no service.
+pub fn deleted_resources(old: &Element, new: &Element) -> BTreeSet<String> {
+    fn ids(configuration: &Element) -> BTreeSet<&str> {
+        let all = configuration.child("resources").into_iter();
+        let all = all.flat_map(Element::descendants);
+        let services = all.filter(|it| it.is("primitive") || it.is("bundle"));
+        services.filter_map(Element::id).collect()
+    }
+    let (old, new) = (ids(old), ids(new));
+    old.difference(&new).map(|id| (*id).to_owned()).collect()
 }
 
 /// Parses statements and normalizes parameter names to the agent's spelling. For example, users
@@ -191,8 +207,5 @@ pub(crate) fn edit(
 ) -> Result<bool, Failure> {
     let mut session = ConfigSession::new(access.cib()?);
     work(&mut session.document)?;
-    let new = session.changed();
-    // `ms` creates what the current schema calls a promotable clone.
-    let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
-    access.apply_patch(session.base.root(), &new)
+    access.apply_patch(session.base.root(), &session.result())
 }

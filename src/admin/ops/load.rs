@@ -13,8 +13,8 @@ use crate::{
 
 use super::{
     agent_state,
-    configuration::{ConfigSession, add_statements, parse_statements},
-    deletions, safeguards,
+    configuration::{ConfigSession, add_statements, deleted_resources, parse_statements},
+    holds,
 };
 
 /// The input format.
@@ -113,13 +113,13 @@ pub fn load(
     }
     if mode == LoadMode::Replace {
         notes.extend(keep_agent_state(session, &old));
-        let omitted = deletions::deleted_resources(&old, session.document.configuration());
+        let omitted = deleted_resources(&old, session.document.configuration());
         session.omitted.extend(omitted);
     }
     // An update replaces whole objects, and with them their holds.
     if mode == LoadMode::Replace || live {
         let removed =
-            safeguards::removed_safeguards(&old, session.document.configuration(), clock::wall_s());
+            holds::describe_lifted(&old, session.document.configuration(), clock::wall_s());
         notes.extend(removed.iter().map(|text| format!("{name} {text}")));
     }
     Ok(notes)

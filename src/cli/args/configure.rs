@@ -248,12 +248,18 @@ pub enum ConfigureCommand {
     #[command(
         after_help = "Another user's change needs --force.\n\nExample:\n  crm configure confirm"
     )]
-    Confirm,
+    Confirm {
+        /// The number of the change; by default the last one of this session, or else yours
+        number: Option<u64>,
+    },
     /// Immediately roll back a change that was committed with --confirm-within
     #[command(
         after_help = "Another user's change needs --force.\n\nExample:\n  crm configure revert"
     )]
-    Revert,
+    Revert {
+        /// The number of the change; by default the last one of this session, or else yours
+        number: Option<u64>,
+    },
     /// Roll back the last committed change; same as crm undo
     Undo(UndoArgs),
     /// Discard pending changes and reload the configuration

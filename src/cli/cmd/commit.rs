@@ -3,127 +3,269 @@
 //! writes the change only if the effect is still the same.
 
 mod preview;
+pub(super) mod unconfirmed;
 
 use super::secret;
 use crate::{
-    access::require_quorum,
     analysis::{
         forecast,
         requested_state::{RequestedState, changed_primitives},
-        two_nodes,
-        validate::{self, ValidationFinding},
+        validate::ValidationFinding,
     },
     args::CommitArgs,
     change::{
-        self, MAX_ATTEMPTS, conflict_error, harm, missing_fence_device_warning, outdated_error,
-        rebase,
-        risks::{self, DeviceCheck, Trial},
-        write_if_unchanged,
+        self, ChangeRequest, CommitOptions, CommitOutcome, CommitRejection, judge_findings,
+        objections::{Consent, Objection, ObjectionKind as Kind, Refusal, Terms},
+        outdated_error, trial,
     },
-    cib::{edit::ConfigEdit, patch, upgrade},
-    clock,
     failure::Failure,
     language::Document,
-    ops::{cluster::cluster_status, configuration::ConfigSession, deletions},
-    rpc::UnconfirmedChangeInfo,
+    ops::configuration::ConfigSession,
     shell::Shell,
-    terms::{CrmExit, DateTime, span},
-    xml::Element,
+    terms::CrmExit,
 };
-use preview::Preview;
 
 const FORCE_HINT: &str = "if that is intended, run crm with --force";
 
+/// What a command says about its commit, besides its options.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Intent {
+    /// Whether the command has its own argument for `--force`.
+    pub(super) is_forced: bool,
+    /// Whether a user at a terminal is asked about objections, although there is no preview.
+    pub(super) may_ask: bool,
+    /// What the options of this command accept.
+    pub(super) accepts: &'static [Kind],
+    /// The comment, unless the user gives one.
+    pub(super) comment: Option<String>,
+    /// How to accept a conflict or an omission, if not with `--force`.
+    pub(super) hint: Option<&'static str>,
+    /// The option that accepts them, if not `--force`.
+    pub(super) option: Option<&'static str>,
+}
+
+impl Intent {
+    fn error(&self, refusal: &Refusal) -> Failure {
+        refusal.to_failure(match (refusal.kind(), self.hint) {
+            (Kind::Conflict | Kind::Omission, Some(hint)) => hint,
+            (Kind::Conflict, None) => {
+                "to overwrite the other change, run crm with --force; crm configure refresh \
+                 discards a session's changes"
+            }
+            (Kind::Omission, None) => {
+                "if you loaded a file, check that it is complete. Then stop these resources first, \
+                 or use --force"
+            }
+            _ => FORCE_HINT,
+        })
+    }
+
+    fn rejection_error(&self, rejection: CommitRejection) -> Failure {
+        match rejection {
+            CommitRejection::Failed(failure) => failure,
+            CommitRejection::Refused(refusal) => self.error(&refusal),
+            CommitRejection::Otherwise(_) => {
+                outdated_error("the effect no longer matches the preview")
+            }
+        }
+    }
+}
+
 /// Commits the session's pending changes.
 pub(crate) fn commit(shell: &mut Shell, options: &CommitArgs, force: bool) -> Result<(), Failure> {
-    commit_session(shell, options, force, false)
-}
-
-/// With `may_ask`, a probable mistake needs confirmation at a terminal even without a preview.
-fn commit_session(
-    shell: &mut Shell,
-    options: &CommitArgs,
-    force: bool,
-    may_ask: bool,
-) -> Result<(), Failure> {
-    let session = shell.session()?;
-    let (old, new) = (session.base.root().clone(), session.changed());
-    let is_import = session.has_import;
-    // Convert legacy syntax, so that `ms` creates a promotable clone in the current schema.
-    let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
-    let (old, new) = match shell.deferred && shell.access.live() {
-        true => merge_into_current(shell, &old, &new, options, force)?,
-        false => (old, new),
+    let intent = Intent {
+        is_forced: force,
+        ..Intent::default()
     };
-    let result = reject_stale_copy(shell, &old, &new, options)
-        .and_then(|()| secret::refuse_irreversible(shell, &old, options))
-        .and_then(|()| {
-            report_findings(shell, validate::validate_load(&old, &new, is_import), force)
-        })
-        .and_then(|()| protect_omitted(shell, &old, &new, options, force))
-        .and_then(|()| match needs_preview(shell, options) {
-            true => Ok(()),
-            false => report_mistakes(shell, &old, &new, may_ask, force),
-        })
-        .and_then(|()| preview_and_write(shell, &old, &new, options, force));
-    match result {
-        Ok(written) => {
-            if written
-                && shell.access.live()
-                && let Some(why) = missing_fence_device_warning(&old, &new)
-            {
-                shell.warn(why);
-            }
-            if written || !shell.deferred {
-                shell.session = None;
-            }
-            shell.settle(written)?;
-            shell.require_state(&changed_primitives(&old, &new), RequestedState::NotFailed)
+    commit_session(shell, options, &intent)
+}
+
+fn commit_session(shell: &mut Shell, options: &CommitArgs, intent: &Intent) -> Result<(), Failure> {
+    let session = shell.session()?;
+    let changed = changed_primitives(session.base.root(), &session.result());
+    let change = ChangeRequest::from(&*session);
+    let written = submit(shell, &change, options, intent);
+    if matches!(written, Ok(true)) || !shell.deferred {
+        shell.session = None;
+    }
+    shell.settle(written?)?;
+    shell.require_state(&changed, RequestedState::NotFailed)
+}
+
+fn commit_options(shell: &Shell, args: &CommitArgs, intent: &Intent) -> CommitOptions {
+    let consent = Consent {
+        is_forced: intent.is_forced || shell.force,
+        accepts: intent.accepts,
+        refuses: &[],
+    };
+    CommitOptions {
+        terms: Terms {
+            consent,
+            secrets: shell.secrets.clone(),
+            contacts_devices: true,
+        },
+        comment: shell.comment.clone().or(intent.comment.clone()),
+        confirm_within_s: args.confirm_within,
+        ..CommitOptions::default()
+    }
+}
+
+/// Previews a change as the options say, and commits it. Returns whether it was written.
+pub(super) fn submit(
+    shell: &mut Shell,
+    change: &ChangeRequest,
+    args: &CommitArgs,
+    intent: &Intent,
+) -> Result<bool, Failure> {
+    let options = commit_options(shell, args, intent);
+    let outcome = match needs_preview(shell, args) {
+        true => commit_previewed(shell, change, options, args, intent)?,
+        false => Some(commit_directly(shell, change, options, intent)?),
+    };
+    let Some(outcome) = outcome else {
+        return Ok(false);
+    };
+    shell.secrets.clear();
+    outcome.notes.iter().for_each(|it| shell.warn(it));
+    warn_of(shell, &outcome.accepted, &[Kind::Conflict, Kind::Doubt]);
+    if let Some(within_s) = args.confirm_within.filter(|_| outcome.changed) {
+        unconfirmed::begin_wait(shell, within_s, args.json)?;
+    }
+    Ok(outcome.changed)
+}
+
+/// Commits a change without a preview or a prompt, or only checks it. Returns notes for the user.
+pub(super) fn submit_quietly(
+    shell: &mut Shell,
+    change: &ChangeRequest,
+    is_dry_run: bool,
+) -> Result<Vec<String>, Failure> {
+    let intent = Intent::default();
+    let options = CommitOptions {
+        is_dry_run,
+        ..commit_options(shell, &CommitArgs::default(), &intent)
+    };
+    Ok(commit_directly(shell, change, options, &intent)?.notes)
+}
+
+fn warn_of(shell: &mut Shell, objections: &[Objection], kinds: &[Kind]) {
+    for objection in objections.iter().filter(|it| kinds.contains(&it.kind)) {
+        shell.warn(&objection.text);
+    }
+}
+
+fn commit_directly(
+    shell: &mut Shell,
+    change: &ChangeRequest,
+    mut options: CommitOptions,
+    intent: &Intent,
+) -> Result<CommitOutcome, Failure> {
+    let asks = intent.may_ask && shell.person && !options.terms.consent.is_forced;
+    if asks {
+        options.terms.consent.refuses = &[Kind::Doubt];
+    }
+    let result = match change::commit(&mut *shell.access, change, &options) {
+        Err(CommitRejection::Refused(refusal)) if asks && refusal.kind().is_confirmable() => {
+            (refusal.objections().iter()).for_each(|it| shell.warn(&it.text));
+            require_confirmation(shell)?;
+            options.terms.consent = Consent::REVIEWED;
+            change::commit(&mut *shell.access, change, &options).map(|outcome| CommitOutcome {
+                accepted: Vec::new(),
+                ..outcome
+            })
         }
-        Err(failure) => {
-            if !shell.deferred {
-                shell.session = None;
+        result => result,
+    };
+    result.map_err(|it| intent.rejection_error(it))
+}
+
+/// Returns what the preview has not said already, or `None` if the command ends with the preview.
+fn commit_previewed(
+    shell: &mut Shell,
+    change: &ChangeRequest,
+    mut options: CommitOptions,
+    args: &CommitArgs,
+    intent: &Intent,
+) -> Result<Option<CommitOutcome>, Failure> {
+    let prompts = should_prompt(shell, args);
+    if prompts {
+        options.terms.consent.accepts = Kind::REVIEWABLE;
+    }
+    loop {
+        let plan = match change::plan(&mut *shell.access, change, &options.terms) {
+            // A user whose ACLs hide part of the CIB may still change the permitted part.
+            Err(error) if prompts && error.exit == CrmExit::INSUFFICIENT_PRIV && !args.safe => {
+                shell.show(&format!("The effect can't be previewed: {}", error.message))?;
+                require_confirmation(shell)?;
+                return commit_directly(shell, change, options, intent).map(Some);
             }
-            Err(failure)
+            plan => plan?,
+        };
+        plan.notes.iter().for_each(|it| shell.warn(it));
+        let is_changed = plan.changes_cib || !shell.secrets.is_empty();
+        if !is_changed && !args.json {
+            return shell.print_line("no changes to commit").map(|()| None);
+        }
+        let verdict = options.terms.consent.check(&plan.objections);
+        if verdict.is_ok() {
+            warn_of(shell, &plan.objections, &[Kind::Conflict, Kind::Cycle]);
+        }
+        preview::print(shell, &plan, args)?;
+        if args.safe {
+            refuse_risks(&plan.objections)?;
+        }
+        if let Some(refusal) = verdict.as_ref().err().filter(|_| args.dry_run) {
+            let option = (intent.option)
+                .filter(|_| matches!(refusal.kind(), Kind::Conflict | Kind::Omission))
+                .unwrap_or("--force");
+            shell.warn(&format!("{}; this needs {option}", refusal.text()));
+        }
+        if args.exit_code && is_changed {
+            let text = "the configuration would change";
+            return Err(Failure::new(CrmExit::DIGEST, text));
+        }
+        if args.dry_run || !is_changed {
+            return Ok(None);
+        }
+        verdict.map_err(|it| intent.error(&it))?;
+        if prompts {
+            require_confirmation(shell)?;
+        }
+        options.shown = Some(plan.mark);
+        match change::commit(&mut *shell.access, change, &options) {
+            Ok(mut outcome) => {
+                outcome.notes.retain(|it| !plan.notes.contains(it));
+                outcome.accepted.clear();
+                return Ok(Some(outcome));
+            }
+            Err(rejection) => match intent.rejection_error(rejection) {
+                failure if prompts && failure.exit == CrmExit::OLD => {
+                    shell.print_line("The cluster has changed; the new plan is:")?
+                }
+                failure => return Err(failure),
+            },
         }
     }
 }
 
-/// Fails on a node without quorum. A plain write is left to the daemon, which stores attributes there if
-/// `no-quorum-policy` is `ignore`.
-fn reject_stale_copy(
-    shell: &mut Shell,
-    old: &Element,
-    new: &Element,
-    options: &CommitArgs,
-) -> Result<(), Failure> {
-    let is_plain_write = !needs_preview(shell, options)
-        && shell.secrets.is_empty()
-        && old.descend(&["configuration", "resources"])
-            == new.descend(&["configuration", "resources"])
-        && !patch::diff(old, new).changes.is_empty();
-    match is_plain_write {
-        true => Ok(()),
-        false => require_quorum(&mut *shell.access),
-    }
+/// Implements `--safe`.
+fn refuse_risks(objections: &[Objection]) -> Result<(), Failure> {
+    let only_safe = Consent {
+        is_forced: true,
+        accepts: &[],
+        refuses: &[Kind::Risk, Kind::LiftedHold],
+    };
+    only_safe.check(objections).map_err(|it| {
+        let text = format!(
+            "nothing was changed, because --safe rejects these risks: {}",
+            it.text()
+        );
+        Failure::new(CrmExit::UNSAFE, text)
+            .with_hint("revise the change, or omit --safe if this is intended")
+    })
 }
 
-/// Returns the current CIB, and that CIB with the change from `old` to `new`.
-fn merge_into_current(
-    shell: &mut Shell,
-    old: &Element,
-    new: &Element,
-    options: &CommitArgs,
-    force: bool,
-) -> Result<(Element, Element), Failure> {
-    let current = shell.cib()?.into_root();
-    let (merged, conflicts) = rebase(&ConfigEdit::between(old, new), &current);
-    let hint = "to overwrite the other change, run crm with --force; crm configure refresh discards a session's changes";
-    accept_conflicts(shell, &conflicts, options, force).map_err(|it| it.with_hint(hint))?;
-    Ok((current, merged))
-}
-
-/// Names what a change takes from other changes, and fails unless the user confirms or forces that.
+/// Names what a command takes from other users, and fails unless the user confirms or forces that.
 pub(super) fn accept_conflicts(
     shell: &mut Shell,
     conflicts: &[String],
@@ -132,42 +274,14 @@ pub(super) fn accept_conflicts(
 ) -> Result<(), Failure> {
     let is_accepted = conflicts.is_empty() || force || shell.force || options.dry_run;
     if !is_accepted && !should_prompt(shell, options) {
-        return Err(conflict_error(conflicts));
+        let text = format!("nothing was changed: {}", conflicts.join("; "));
+        return Err(Failure::new(CrmExit::UNSAFE, text));
     }
     conflicts.iter().for_each(|it| shell.warn(it));
     match is_accepted || shell.confirm("Continue?")? {
         true => Ok(()),
         false => Err(Failure::new(CrmExit::ERROR, "nothing was changed")),
     }
-}
-
-/// Refuses to delete running resources that a file, an erase or a rollback omits, unless the user forces that, or is
-/// going to confirm the plan.
-fn protect_omitted(
-    shell: &mut Shell,
-    old: &Element,
-    new: &Element,
-    options: &CommitArgs,
-    force: bool,
-) -> Result<(), Failure> {
-    // `--safe` rejects the deletion together with the plan's other risks.
-    let is_reviewed = options.safe || should_prompt(shell, options);
-    if force || shell.force || !shell.access.live() || is_reviewed {
-        return Ok(());
-    }
-    let session = shell.session()?;
-    let (omitted, option) = (&session.omitted, session.consent_option);
-    match deletions::refuse_omitted(old, new, |id| omitted.contains(id)) {
-        Err(failure) if options.dry_run => shell.warn(&format!("{failure}; this needs {option}")),
-        Err(failure) => {
-            return Err(failure.with_hint(format!(
-                "nothing was changed; if you loaded a file, check that it is complete. Then stop \
-                 these resources first, or use {option}"
-            )));
-        }
-        Ok(()) => {}
-    }
-    Ok(())
 }
 
 /// Ends a command that edits the configuration and has commit options, such as `load`. If the
@@ -193,9 +307,7 @@ pub(super) fn finish_edit(
     let mut changes = None;
     if !needs_preview(shell, options) {
         let session = shell.session()?;
-        let new = session.changed();
-        let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
-        let mut names = forecast::describe_changes(session.base.root(), &new);
+        let mut names = forecast::describe_changes(session.base.root(), &session.result());
         names.extend(
             secret::pending_names(shell)
                 .iter()
@@ -227,67 +339,9 @@ pub(super) fn report_findings(
     findings: Vec<ValidationFinding>,
     force: bool,
 ) -> Result<(), Failure> {
-    let mut first: Option<Failure> = None;
-    for finding in findings {
-        match finding.wrong {
-            Some(exit) if !(force || shell.force) => {
-                let failure = Failure {
-                    exit,
-                    message: finding.text,
-                    help: finding.cure,
-                    source: None,
-                };
-                match &first {
-                    None => first = Some(failure),
-                    Some(_) => failure.print(&mut shell.errors, shell.colour),
-                }
-            }
-            _ => shell.warn(&finding.text),
-        }
-    }
-    first.map_or(Ok(()), Err)
-}
-
-/// Warns of probable mistakes, and refuses those that take a service down. With `may_ask`, a user at
-/// a terminal has to confirm them instead.
-pub(super) fn report_mistakes(
-    shell: &mut Shell,
-    old: &Element,
-    new: &Element,
-    may_ask: bool,
-    force: bool,
-) -> Result<(), Failure> {
-    if !shell.access.live() {
-        return Ok(());
-    }
-    let trial = secret::try_with_pending(shell, old, new, DeviceCheck::Parameters)?;
-    let mut mistakes = risks::probable_mistakes(&trial, old, new);
-    let asks = may_ask && shell.person && !shell.force;
-    match refuse_harm(shell, old, new, &trial, force) {
-        Err(harm) if asks && harm.message.starts_with(harm::REFUSAL) => {
-            mistakes.push(harm.message.replace(harm::REFUSAL, "the change"))
-        }
-        result => result?,
-    }
-    mistakes.iter().for_each(|it| shell.warn(it));
-    if !mistakes.is_empty() && asks {
-        require_confirmation(shell)?;
-    }
+    let warnings = judge_findings(findings, force || shell.force)?;
+    warnings.iter().for_each(|it| shell.warn(it));
     Ok(())
-}
-
-fn refuse_harm(
-    shell: &mut Shell,
-    old: &Element,
-    new: &Element,
-    trial: &Trial,
-    force: bool,
-) -> Result<(), Failure> {
-    if force || shell.force || !shell.access.live() {
-        return Ok(());
-    }
-    two_nodes::refuse_first_service(&mut *shell.access, old, new)?;
-    harm::refuse_harm(old, new, &trial.faults).map_err(|it| it.with_hint(FORCE_HINT))
 }
 
 /// How a standby, move or ban is treated that leaves a service down.
@@ -306,7 +360,7 @@ pub(super) fn check_relocation(
     is_safe: bool,
     change: impl FnOnce(&mut dyn crate::access::Access) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let found = match risks::relocation_risks(&mut *shell.access, is_safe, change) {
+    let found = match trial::try_relocation(&mut *shell.access, is_safe, change) {
         // The command reports its own errors, and works for a user who cannot read the whole CIB.
         Err(_) if !is_safe => Vec::new(),
         found => found?,
@@ -333,173 +387,12 @@ fn needs_preview(shell: &Shell, options: &CommitArgs) -> bool {
     should_prompt(shell, options) || options.dry_run || options.safe || options.json
 }
 
-/// Previews, prompts and writes. Returns whether the change was written.
-fn preview_and_write(
-    shell: &mut Shell,
-    old: &Element,
-    new: &Element,
-    options: &CommitArgs,
-    force: bool,
-) -> Result<bool, Failure> {
-    let should_prompt = should_prompt(shell, options);
-    let is_changed = !patch::diff(old, new).changes.is_empty() || !shell.secrets.is_empty();
-    if !is_changed && !options.json {
-        if needs_preview(shell, options) {
-            shell.print_line("no changes to commit")?;
-        }
-        return Ok(false);
-    }
-    if !needs_preview(shell, options) {
-        return write(shell, old, new, options, force, None);
-    }
-    match shell.access.deciding() {
-        // A user whose ACLs hide part of the CIB gets no preview, but may still change the
-        // permitted part.
-        Err(error)
-            if should_prompt && error.exit == CrmExit::INSUFFICIENT_PRIV && !options.safe =>
-        {
-            shell.show(&format!("The effect can't be previewed: {}", error.message))?;
-            require_confirmation(shell)?;
-            return write(shell, old, new, options, force, None);
-        }
-        result => drop(result?),
-    }
-    let preview = Preview::new(shell, old, new)?;
-    let trial = secret::try_with_pending(shell, old, new, DeviceCheck::Contact)?;
-    trial.unchecked.iter().for_each(|it| shell.warn(it));
-    preview.print(shell, &trial, options)?;
-    let risks = preview.risks(&trial);
-    if options.safe && !risks.is_empty() {
-        return Err(Failure::new(
-            CrmExit::UNSAFE,
-            format!(
-                "nothing was changed, because --safe rejects these risks: {}",
-                risks.join("; ")
-            ),
-        )
-        .with_hint("revise the change, or omit --safe if this is intended"));
-    }
-    if options.exit_code && is_changed {
-        return Err(Failure::new(
-            CrmExit::DIGEST,
-            "the configuration would change",
-        ));
-    }
-    if options.dry_run || !is_changed {
-        return Ok(false);
-    }
-    match should_prompt {
-        true => {
-            if !force && shell.access.live() {
-                two_nodes::refuse_first_service(&mut *shell.access, old, new)?;
-            }
-            require_confirmation(shell)?;
-        }
-        false => refuse_harm(shell, old, new, &trial, force)?,
-    }
-    write(shell, old, new, options, force, Some(preview.digest))
-}
-
-/// Writes the change. Changes that others have made meanwhile are kept. With the digest of a preview, the change must
-/// still do what that showed. Returns whether the configuration has changed.
-fn write(
-    shell: &mut Shell,
-    old: &Element,
-    new: &Element,
-    options: &CommitArgs,
-    force: bool,
-    mut reviewed: Option<String>,
-) -> Result<bool, Failure> {
-    let mut cibs = (old.clone(), new.clone());
-    secret::store_pending_around(shell, old, |shell| {
-        for attempt in 0..MAX_ATTEMPTS {
-            if attempt > 0 || reviewed.is_some() {
-                cibs = merge_into_current(shell, &cibs.0, &cibs.1, options, force)?;
-            }
-            let (old, new) = &cibs;
-            if patch::diff(old, new).changes.is_empty() {
-                return Ok(false);
-            }
-            if let Some(digest) = &mut reviewed {
-                let preview = Preview::new(shell, old, new)?;
-                if preview.digest != *digest {
-                    if !should_prompt(shell, options) {
-                        return Err(outdated_error("the effect no longer matches the preview"));
-                    }
-                    shell.print_line("The cluster has changed; the new plan is:")?;
-                    preview.print(shell, &Trial::default(), options)?;
-                    require_confirmation(shell)?;
-                    *digest = preview.digest;
-                    continue;
-                }
-            }
-            if write_if_unchanged(&mut *shell.access, old, new, options.confirm_within)? {
-                print_confirmation_deadline(shell, options)?;
-                return Ok(true);
-            }
-        }
-        Err(outdated_error(
-            "the configuration kept changing during the commit",
-        ))
-    })
-}
-
-/// Prints the confirmation deadline, if there is one.
-fn print_confirmation_deadline(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
-    let Some(within_s) = options.confirm_within.filter(|_| !options.json) else {
-        return Ok(());
-    };
-    let end = i64::try_from(within_s).unwrap_or(i64::MAX);
-    let end = DateTime::from_epoch(clock::wall_s().saturating_add(end));
-    shell.print_line(&format!(
-        "Confirmation is required within {}: run `crm configure confirm`, or the change is rolled \
-         back at {end}.",
-        span::readable(within_s * 1000)
-    ))
-}
-
 fn require_confirmation(shell: &mut Shell) -> Result<(), Failure> {
     if shell.confirm("Apply this change?")? {
         Ok(())
     } else {
         Err(Failure::new(CrmExit::ERROR, "nothing was changed"))
     }
-}
-
-/// Confirms or rolls back the unconfirmed change. Another user's needs a confirmation or `--force`.
-pub(crate) fn resolve_unconfirmed_change(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
-    let overridable = match shell.force || shell.person {
-        true => cluster_status(&mut *shell.access)?
-            .trial
-            .map(|it| it.number),
-        false => None,
-    };
-    let mut result = change::resolve_unconfirmed_change(&mut *shell.access, None, keep, "");
-    if let Err(refusal) = &result
-        && refusal.message.starts_with(UnconfirmedChangeInfo::FOREIGN)
-    {
-        let hint =
-            "crm cib log shows what became of yours; if you mean this one, run crm with --force";
-        let conflict = std::slice::from_ref(&refusal.message);
-        accept_conflicts(shell, conflict, &CommitArgs::default(), false)
-            .map_err(|it| it.with_hint(hint))?;
-        result = change::resolve_unconfirmed_change(&mut *shell.access, overridable, keep, "");
-    }
-    match result {
-        Err(failure) if failure.exit == CrmExit::UNSAFE => {
-            let Some(number) = overridable.filter(|_| !keep) else {
-                return Err(failure.with_hint("to take that back too, run crm with --force"));
-            };
-            super::undo::undo_change(shell, number, &CommitArgs::default())?;
-        }
-        result => result?.iter().for_each(|it| shell.warn(it)),
-    }
-    shell.reload_unless_changed();
-    shell.print_line(if keep {
-        "change confirmed"
-    } else {
-        "change rolled back"
-    })
 }
 
 /// Applies a change to the session. Outside an interactive session it is committed immediately.
@@ -536,11 +429,34 @@ pub(crate) fn apply_change(
     }
 }
 
-/// Validates and commits pending changes, prompting only for a probable mistake.
-pub(crate) fn commit_without_prompt(shell: &mut Shell, force: bool) -> Result<(), Failure> {
+/// The options and the intent of a one-line command, which prompts only for a probable mistake.
+fn one_line(is_forced: bool) -> (CommitArgs, Intent) {
     let options = CommitArgs {
         yes: true,
         ..CommitArgs::default()
     };
-    commit_session(shell, &options, force, !force)
+    let intent = Intent {
+        is_forced,
+        may_ask: true,
+        ..Intent::default()
+    };
+    (options, intent)
+}
+
+/// Commits pending changes as a one-line command does.
+pub(crate) fn commit_without_prompt(shell: &mut Shell, force: bool) -> Result<(), Failure> {
+    let (options, intent) = one_line(force);
+    commit_session(shell, &options, &intent)
+}
+
+/// Fails if a one-line command must not make this change, which it then writes itself.
+pub(super) fn check_edit(shell: &mut Shell, session: &ConfigSession) -> Result<(), Failure> {
+    let (args, intent) = one_line(false);
+    let options = CommitOptions {
+        is_dry_run: true,
+        ..commit_options(shell, &args, &intent)
+    };
+    let outcome = commit_directly(shell, &session.into(), options, &intent)?;
+    warn_of(shell, &outcome.accepted, &[Kind::Doubt]);
+    Ok(())
 }

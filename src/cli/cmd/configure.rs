@@ -98,8 +98,12 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
         ConfigureCommand::Commit { forced, how } => {
             super::commit::commit(shell, &how, forced.is_some())
         }
-        ConfigureCommand::Confirm => super::commit::resolve_unconfirmed_change(shell, true),
-        ConfigureCommand::Revert => super::commit::resolve_unconfirmed_change(shell, false),
+        ConfigureCommand::Confirm { number } => {
+            super::undo::resolve_unconfirmed_change(shell, number, true)
+        }
+        ConfigureCommand::Revert { number } => {
+            super::undo::resolve_unconfirmed_change(shell, number, false)
+        }
         ConfigureCommand::Undo(undo) => super::undo::run(shell, &undo),
         ConfigureCommand::Refresh => {
             shell.session = None;
@@ -252,7 +256,7 @@ fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
     if let Some(nodes) = nodes {
         *empty.child_or_new("nodes") = nodes;
     }
-    session.omitted = crate::ops::deletions::deleted_resources(before.configuration(), &empty);
+    session.omitted = crate::ops::configuration::deleted_resources(before.configuration(), &empty);
     session.document = Document::new(empty);
     let erased = super::commit::finish_edit(shell, before, options)?;
     if let Some(erased) = erased.filter(|erased| !erased.is_empty()) {

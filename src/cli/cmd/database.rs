@@ -4,9 +4,9 @@ use systole_admin::change::database::{
     NewDatabase, await_database, forget_database, require_database_nodes, server_id,
 };
 
-use super::secret;
+use super::commit::submit_quietly;
 use crate::{
-    analysis::two_nodes, args::ServiceArgs, failure::Failure, ops::configuration::ConfigSession,
+    args::ServiceArgs, change::ChangeRequest, failure::Failure, ops::configuration::ConfigSession,
     process::secrets::Secret, shell::Shell, terms::CrmExit,
 };
 
@@ -52,12 +52,6 @@ pub(super) fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
             &new,
             name,
         )?);
-        two_nodes::refuse_first_service(&mut *shell.access, old.root(), &new)?;
-    }
-    shell.print_line(database.statements()?.trim_end())?;
-    notes.iter().for_each(|it| shell.warn(it));
-    if args.dry_run {
-        return Ok(());
     }
     let value = uuid::Uuid::new_v4().simple().to_string();
     shell.secrets.push(Secret {
@@ -66,10 +60,19 @@ pub(super) fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
         value,
         since_ms: None,
     });
-    forget_database(&mut *shell.access, name)?;
-    secret::store_pending_around(shell, old.root(), |shell| {
-        shell.access.apply_patch(old.root(), &new)
-    })?;
+    let change = ChangeRequest::from(&session);
+    notes.extend(submit_quietly(shell, &change, true).inspect_err(|_| shell.secrets.clear())?);
+    shell.print_line(database.statements()?.trim_end())?;
+    notes.iter().for_each(|it| shell.warn(it));
+    let written = (!args.dry_run).then(|| {
+        forget_database(&mut *shell.access, name)?;
+        submit_quietly(shell, &change, false)
+    });
+    shell.secrets.clear();
+    let Some(warnings) = written.transpose()? else {
+        return Ok(());
+    };
+    (warnings.iter().filter(|it| !notes.contains(it))).for_each(|it| shell.warn(it));
     shell.reload_unless_changed();
     let state = await_database(&mut *shell.access, name).map_err(|failure| match failure.exit {
         CrmExit::ERROR => failure.with_hint(format!("{name} stays configured and keeps trying; see crm status, or run crm service remove {name}")),

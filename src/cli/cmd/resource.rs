@@ -3,10 +3,7 @@
 use std::io::Write as _;
 
 use crate::{
-    analysis::{
-        requested_state::{RequestedState, await_confirmation, require_state},
-        validate::settings,
-    },
+    analysis::requested_state::{RequestedState, await_confirmation, require_state},
     args::ResourceCommand,
     change::{InMemoryCib, rolling_restart, why_move_fails},
     cib::{Cib, config::constraint},
@@ -480,15 +477,9 @@ fn change_pair(
     name: &str,
     value: Option<&str>,
 ) -> Result<(), Failure> {
-    let old = shell.access.cib()?.into_root();
-    let mut new = old.clone();
-    put_pair(&mut new, set, id, name, value)?;
-    if let Some((old, new)) = old.child("configuration").zip(new.child("configuration"))
-        && let Some(invalid) = settings::new_invalid_settings(old, new).pop()
-    {
-        return Err(Failure::new(CrmExit::CONFIG, invalid.problem).with_hint(invalid.remedy));
-    }
-    super::commit::report_mistakes(shell, &old, &new, true, false)?;
+    let mut session = crate::ops::configuration::ConfigSession::new(shell.access.cib()?);
+    session.edit(|root| put_pair(root, set, id, name, value))?;
+    super::commit::check_edit(shell, &session)?;
     shell.edit(|root| put_pair(root, set, id, name, value))?;
     shell.require_state(&[id.to_owned()], RequestedState::NotFailed)
 }

@@ -6,17 +6,13 @@ use std::path::{Path, PathBuf};
 use crate::{
     access::send_request,
     args,
-    change::risks::{DeviceCheck, Trial, try_on_nodes},
     failure::Failure,
-    language::secret::mask_values,
     ops::{
         agents,
-        facts::{facts_of, running_on},
-        node::member_names,
         object::{self, AttributeSetKind},
         resource::{put_pair, unknown_resource_error},
+        secrets::{distribute, old_value_warning},
     },
-    policy::facts::NodeKind,
     process::secrets::{self, REFERENCE, Secret},
     rpc::{SecretRequest, SecretResponse},
     shell::Shell,
@@ -118,11 +114,8 @@ pub(super) fn check_names(id: &str, param: &str) -> Result<(), Failure> {
 }
 
 fn warn_of_old_value(shell: &mut Shell, id: &str) -> Result<(), Failure> {
-    if let Some(node) = running_on(&facts_of(&shell.cib()?), id).filter(|_| shell.access.live()) {
-        shell.warn(&format!(
-            "{id} is running on {node} with the old value; to apply the new one: crm resource restart {id}"
-        ));
-    }
+    let warning = old_value_warning(&mut *shell.access, id)?;
+    warning.inspect(|it| shell.warn(it));
     Ok(())
 }
 
@@ -163,81 +156,6 @@ pub(super) fn pending_names(shell: &Shell) -> Vec<String> {
         .collect()
 }
 
-/// Has the nodes check a change with the values of the command's secrets, which they do not have yet.
-pub(super) fn try_with_pending(
-    shell: &mut Shell,
-    old: &Element,
-    new: &Element,
-    devices: DeviceCheck<'_>,
-) -> Result<Trial, Failure> {
-    let mut new = new.clone();
-    for it in &shell.secrets {
-        put_pair(
-            &mut new,
-            AttributeSetKind::Params,
-            &it.rsc,
-            &it.param,
-            Some(&it.value),
-        )?;
-    }
-    let mut trial = try_on_nodes(&mut *shell.access, old, &new, devices);
-    let values = Vec::from_iter(shell.secrets.iter().map(|it| it.value.clone()));
-    let causes = trial.faults.iter_mut().map(|it| &mut it.1.cause);
-    for text in trial.risks.iter_mut().map(|it| &mut it.text).chain(causes) {
-        *text = mask_values(text, &values);
-    }
-    Ok(trial)
-}
-
-fn is_in_use(cib: &Element, secret: &Secret) -> bool {
-    let resource = object::find_resource_element(cib, &secret.rsc);
-    resource.and_then(|(it, _)| object::get_nvpair(it, AttributeSetKind::Params, &secret.param))
-        == Some(REFERENCE)
-}
-
-/// Fails if a change with automatic rollback would replace a secret that `old` uses. The rollback restores only the
-/// configuration, because no earlier value of a secret is stored.
-pub(super) fn refuse_irreversible(
-    shell: &Shell,
-    old: &Element,
-    options: &args::CommitArgs,
-) -> Result<(), Failure> {
-    let used = shell.secrets.iter().filter(|it| is_in_use(old, it));
-    let names = Vec::from_iter(used.map(|it| format!("{}.{}", it.rsc, it.param)));
-    if names.is_empty() || options.confirm_within.is_none() {
-        return Ok(());
-    }
-    let text = format!(
-        "nothing was changed: --confirm-within could not restore the current secret {}",
-        names.join(", ")
-    );
-    Err(Failure::usage(text).with_hint(
-        "apply and confirm the file with the current secret first, then apply it with the new one \
-         and without --confirm-within",
-    ))
-}
-
-/// Runs the write of a commit, and stores the command's secrets: new ones before it, so that no start misses one, and
-/// those that are in use after it, so that a rejected commit changes nothing.
-pub(super) fn store_pending_around<T>(
-    shell: &mut Shell,
-    old: &Element,
-    write: impl FnOnce(&mut Shell) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let (used, new): (Vec<_>, Vec<_>) = std::mem::take(&mut shell.secrets)
-        .into_iter()
-        .partition(|it| is_in_use(old, it));
-    for it in &new {
-        distribute_secret(shell, &file_of(it), &it.value)?;
-    }
-    let result = write(shell)?;
-    for it in &used {
-        distribute_secret(shell, &file_of(it), &it.value)?;
-        warn_of_old_value(shell, &it.rsc)?;
-    }
-    Ok(result)
-}
-
 fn not_set_error(id: &str, param: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("{id} has no parameter {param:?}"))
         .with_hint("crm resource secret RESOURCE set PARAMETER VALUE")
@@ -247,8 +165,6 @@ fn set_secret_reference(shell: &mut Shell, id: &str, param: &str) -> Result<(), 
     shell.edit(|root| put_pair(root, AttributeSetKind::Params, id, param, Some(REFERENCE)))
 }
 
-/// Sends a secret to all online members. Call it before changing the CIB, so that no resource is
-/// started with a reference to a missing secret.
 fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Result<(), Failure> {
     let secret = Secret {
         rsc: file.rsc.clone(),
@@ -256,68 +172,9 @@ fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Resul
         value: value.to_owned(),
         since_ms: None,
     };
-    if !shell.access.live() {
-        secret.write(&file.dir).map_err(|error| {
-            let failure = Failure::from(error);
-            let text = format!("failed to write {}: {failure}", file.path().display());
-            Failure::new(failure.exit, text)
-        })?;
-        let root = shell.cib()?.into_root();
-        print_manual_copy_hint(shell, file, &member_names(&root));
-        return Ok(());
-    }
-    let responses = broadcast_request(shell, SecretRequest::Keep(secret))?;
-    let refused: Vec<String> = responses
-        .iter()
-        .filter(|response| !response.away)
-        .filter_map(|response| Some(format!("{}: {}", response.node, response.why.as_ref()?)))
-        .collect();
-    if !refused.is_empty() {
-        let text = format!(
-            "failed to store the secret on some nodes: {}",
-            refused.join("; ")
-        );
-        if !shell.force {
-            return Err(Failure::new(CrmExit::ERROR, text).with_hint(format!(
-                "the configuration was not changed; fix the problem and retry, or copy {0} and \
-                 {0}.sign to those nodes and use --force",
-                file.path().display()
-            )));
-        }
-        shell.warn(&text);
-    }
-    let unreachable: Vec<&str> = responses
-        .iter()
-        .filter(|response| response.away)
-        .map(|response| response.node.as_str())
-        .collect();
-    if !unreachable.is_empty() {
-        shell.warn(&format!(
-            "unreachable nodes: {}; they receive the secret when they rejoin",
-            unreachable.join(", ")
-        ));
-    }
-    let facts = facts_of(&shell.cib()?);
-    let remote = facts.node_order.iter().copied();
-    let remote =
-        remote.filter(|node| matches!(facts.node_kind(*node), NodeKind::Remote | NodeKind::Guest));
-    let remote: Vec<String> = remote
-        .map(|node| facts.nodes[node].name.to_string())
-        .collect();
-    print_manual_copy_hint(shell, file, &remote);
+    let warnings = distribute(&mut *shell.access, &secret, shell.force)?;
+    warnings.iter().for_each(|it| shell.warn(it));
     Ok(())
-}
-
-/// Asks the operator to copy the secret to `nodes`, which do not receive it from the cluster.
-fn print_manual_copy_hint(shell: &mut Shell, file: &SecretFile, nodes: &[String]) {
-    if !nodes.is_empty() {
-        shell.warn(&format!(
-            "copy {0} and {0}.sign to {1} too: secrets are distributed only to running cluster \
-             members",
-            file.path().display(),
-            nodes.join(", ")
-        ));
-    }
 }
 
 /// Deletes a secret on all reachable nodes. On offline nodes the file remains, unused.

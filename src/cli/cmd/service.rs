@@ -3,7 +3,6 @@
 use crate::{
     access::edit,
     analysis::explain::{ExplainContext, agent_output},
-    analysis::two_nodes,
     args::{ServiceArgs, ServiceCommand},
     change::{ChangeRequest, NewService, await_service, describe_failover, remove_service},
     cib::Cib,
@@ -72,18 +71,14 @@ fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
     };
     let (statements, force) = (service.statements()?, shell.force);
     let (old, units) = (shell.access.cib()?, service.units.clone());
-    let change = ChangeRequest::AddService { service, force };
-    let (new, notes) = change.try_on_copy(&mut *shell.access, old.clone())?;
-    if !force && shell.access.live() {
-        two_nodes::refuse_first_service(&mut *shell.access, old.root(), new.root())?;
-    }
+    let copies = find_unit_copies(&mut *shell.access, &units);
+    let notes = super::commit::submit_quietly(shell, &ChangeRequest::AddService(service), dry_run)?;
     shell.print_line(statements.trim_end())?;
     notes.iter().for_each(|it| shell.warn(it));
     if dry_run {
         return Ok(());
     }
-    let copies = find_unit_copies(&mut *shell.access, &units);
-    shell.access.apply_patch(old.root(), new.root())?;
+    let new = shell.access.cib()?;
     shell.reload_unless_changed();
     if !shell.access.live() {
         return Ok(());

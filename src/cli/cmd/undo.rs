@@ -1,16 +1,22 @@
-//! `crm undo` and `crm cib rollback`. An undo is marked in the history, so running it twice goes back two changes.
+//! `crm undo`, `crm cib rollback`, and the end of a change that awaits confirmation. An undo is marked in
+//! the history, so running it twice goes back two changes.
 
-use super::commit::{accept_conflicts, commit};
+use super::commit::unconfirmed::{own_change, pending_number, remember};
+use super::commit::{Intent, accept_conflicts, submit};
 use crate::{
+    analysis::requested_state::{RequestedState, changed_primitives},
     args::{CommitArgs, UndoArgs},
-    change::reversal::{self, Reversal, UNDO_COMMENT_PREFIX, inverse_of, undo_comment},
+    change::{
+        self, ChangeRequest, EndRejection,
+        objections::ObjectionKind,
+        reversal::{UNDO_COMMENT_PREFIX, inverse_of},
+    },
     cib::edit::{Resolution, configuration_of},
     failure::Failure,
     ops::{
         agent_state,
         config_history::{fetch_entries, fetch_entry},
         configuration::ConfigSession,
-        deletions::deleted_resources,
     },
     raft::HistoryEntry,
     rpc::AdminRequest,
@@ -40,26 +46,12 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
     undo_change(shell, change.number, &undo.how)
 }
 
-pub(super) fn undo_change(
-    shell: &mut Shell,
-    number: u64,
-    options: &CommitArgs,
-) -> Result<(), Failure> {
-    let mut session = new_session(shell)?;
-    let Reversal { notes, conflicts } = reversal::undo(&mut *shell.access, &mut session, number)?;
-    notes.iter().for_each(|it| shell.warn(it));
-    accept_conflicts(shell, &conflicts, options, false)
-        .map_err(|it| it.with_hint("if that is intended, run crm with --force"))?;
-    commit_reversal(
-        shell,
-        session,
-        &undo_comment(number, shell.comment.as_deref()),
-        options,
-    )?;
-    if !options.dry_run {
-        crate::change::release_undone(&mut *shell.access, number);
-    }
-    Ok(())
+fn undo_change(shell: &mut Shell, number: u64, options: &CommitArgs) -> Result<(), Failure> {
+    let intent = Intent {
+        hint: Some("if that is intended, run crm with --force"),
+        ..Intent::default()
+    };
+    commit_reversal(shell, &ChangeRequest::Undo { number }, options, &intent)
 }
 
 /// Restores the configuration after a change.
@@ -68,51 +60,75 @@ pub(super) fn roll_back(
     number: u64,
     options: &CommitArgs,
 ) -> Result<(), Failure> {
-    let mut session = new_session(shell)?;
-    let conflicts = reversal::roll_back(&mut *shell.access, &mut session, number)?.conflicts;
-    accept_conflicts(shell, &conflicts, options, options.yes).map_err(|it| {
-        it.with_hint("crm undo NUMBER takes one change back; --yes takes back all of these")
-    })?;
-    if !options.yes {
-        session.consent_option = "--yes";
-        session.omitted = deleted_resources(
-            &configuration_of(session.base.root()),
-            session.document.configuration(),
-        );
-    }
-    let comment = shell
-        .comment
-        .clone()
-        .unwrap_or_else(|| format!("rolled back to change {number}"));
-    commit_reversal(shell, session, &comment, options)
+    let intent = Intent {
+        accepts: match options.yes {
+            true => &[ObjectionKind::Conflict, ObjectionKind::Omission],
+            false => &[],
+        },
+        comment: Some(format!("rolled back to change {number}")),
+        hint: Some("crm undo NUMBER takes one change back; --yes takes back all of these"),
+        option: Some("--yes"),
+        ..Intent::default()
+    };
+    commit_reversal(shell, &ChangeRequest::Rollback { number }, options, &intent)
 }
 
-fn new_session(shell: &mut Shell) -> Result<ConfigSession, Failure> {
-    if shell
-        .session
-        .as_ref()
-        .is_some_and(ConfigSession::is_changed)
-    {
+fn commit_reversal(
+    shell: &mut Shell,
+    change: &ChangeRequest,
+    options: &CommitArgs,
+    intent: &Intent,
+) -> Result<(), Failure> {
+    if (shell.session.as_ref()).is_some_and(ConfigSession::is_changed) {
         return Err(
             Failure::new(CrmExit::EXISTS, "there are uncommitted changes")
                 .with_hint("run crm configure commit, or crm configure refresh to discard them"),
         );
     }
-    Ok(ConfigSession::new(shell.cib()?))
+    let old = shell.cib()?;
+    shell.session = None;
+    let is_written = submit(shell, change, options, intent)?;
+    shell.settle(is_written)?;
+    let changed = changed_primitives(old.root(), shell.cib()?.root());
+    shell.require_state(&changed, RequestedState::NotFailed)
 }
 
-fn commit_reversal(
+/// Confirms or rolls back the named change, or else that of this session, or else that of this user.
+pub(crate) fn resolve_unconfirmed_change(
     shell: &mut Shell,
-    session: ConfigSession,
-    comment: &str,
-    options: &CommitArgs,
+    named: Option<u64>,
+    keep: bool,
 ) -> Result<(), Failure> {
-    shell.session = Some(session);
-    shell.access.comment_on(comment);
-    let result = commit(shell, options, false);
-    // After a dry run or a rejection, the reversal must not stay pending for the next commit.
-    shell.session = None;
-    result
+    let number = match named {
+        None if shell.force => pending_number(shell)?,
+        named => named.or_else(|| own_change(shell)),
+    };
+    let mut result = change::resolve_unconfirmed_change(&mut *shell.access, number, keep, "");
+    if let Err(EndRejection::Foreign(number, refusal)) = result {
+        let hint =
+            "crm cib log shows what became of yours; if you mean this one, run crm with --force";
+        accept_conflicts(shell, &[refusal.message], &CommitArgs::default(), false)
+            .map_err(|it| it.with_hint(hint))?;
+        result = change::resolve_unconfirmed_change(&mut *shell.access, Some(number), keep, "");
+    }
+    match result {
+        Ok(notes) => notes.iter().for_each(|it| shell.warn(it)),
+        Err(EndRejection::Needed(number, _)) if shell.force || shell.person => {
+            undo_change(shell, number, &CommitArgs::default())?;
+        }
+        Err(EndRejection::Needed(_, failure)) => {
+            return Err(failure.with_hint("to take that back too, run crm with --force"));
+        }
+        Err(EndRejection::Foreign(_, failure) | EndRejection::Failed(failure)) => {
+            return Err(failure);
+        }
+    }
+    remember(shell, None);
+    shell.reload_unless_changed();
+    shell.print_line(match keep {
+        true => "change confirmed",
+        false => "change rolled back",
+    })
 }
 
 /// Returns the last change of an operator that is still in effect.

@@ -203,7 +203,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if !query {
         // Only a terminal gets warnings.
         if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
-            let mistakes = crate::change::risks::probable_mistakes_in(&mut *tool.access, &command);
+            let mistakes = crate::change::trial::probable_mistakes_in(&mut *tool.access, &command);
             tool.output.warnings.extend(mistakes);
         }
         return match (tool.access.write(command), &given) {

@@ -334,11 +334,8 @@ impl CommonAdminHandler {
             return Err(Error::Refused {
                 exit: CrmExit::UNSAFE,
                 message: format!(
-                    "{} (change {} by {} on {})",
-                    UnconfirmedChangeInfo::FOREIGN,
-                    trial.number,
-                    trial.user,
-                    trial.node
+                    "the change that awaits confirmation is another user's (change {} by {} on {})",
+                    trial.number, trial.user, trial.node
                 ),
             });
         }

@@ -297,12 +297,6 @@ pub struct UnconfirmedChangeInfo {
     pub comment: String,
 }
 
-impl UnconfirmedChangeInfo {
-    /// The beginning of the refusal to end a change that the caller has neither made nor named.
-    #[doc(hidden)]
-    pub const FOREIGN: &str = "the change that awaits confirmation is another user's";
-}
-
 /// A change notification for subscribed tools.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ChangeNotice {

@@ -9,7 +9,6 @@
 mod checks;
 mod completions;
 mod configuration;
-mod deletions;
 mod events;
 mod history;
 mod index;

@@ -7,17 +7,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::deletions::DeletionPolicy;
 use super::problem::Problem;
 use super::query_flags::{QueryFlags, take_node};
 use super::request::{ApiRequest, ApiResponse, deserialize_body};
 use super::status::full_status;
-use crate::rpc::UnconfirmedChangeInfo;
-use systole_admin::change::harm::refuse_harm;
-use systole_admin::change::risks::{DeviceCheck, try_on_nodes};
+use systole_admin::change::objections::{Consent, Objection, ObjectionKind as Kind};
 use systole_admin::change::{
-    ChangeRequest, CommitOptions, CommitOutcome, InputFormat, Interrupted, LoadMode, Mark,
-    MoveLifetime, NodeOperation, Plan, ResourceOperation, commit_with_check, plan_with_check,
+    ChangeRequest, CommitOptions, CommitOutcome, EndRejection, InputFormat, Interrupted, LoadMode,
+    Mark, MoveLifetime, NodeOperation, Plan, ResourceOperation, commit, plan,
     resolve_unconfirmed_change,
 };
 use systole_admin::duration::parse_seconds;
@@ -69,10 +66,10 @@ pub(super) struct CommitParameters {
     /// Refuse the change if it would delete a resource, constraint, property or other object.
     #[serde(default)]
     safe: bool,
-    /// Apply the change even if it stops a running service that it does not ask to stop, deletes
-    /// one that a text omits, or takes back what other changes have added.
+    /// Apply the change despite all objections, as `crm --force` does: for example if it stops a
+    /// running service that it does not ask to stop, or deletes one that a text omits.
     #[serde(default)]
-    pub(super) force: bool,
+    force: bool,
     /// `version` and `digest` of the plan that was reviewed. If the plan has changed since, nothing
     /// is applied.
     shown: Option<Mark>,
@@ -201,6 +198,8 @@ pub(super) struct EndTrialRequest {
     /// Whether to act on the change even if another user has made it.
     #[serde(default)]
     force: bool,
+    /// The number of the change. The request fails if another one awaits confirmation by then.
+    number: Option<u64>,
 }
 
 impl DesiredConfiguration {
@@ -237,17 +236,29 @@ pub(super) fn parse_change_body<T: DeserializeOwned>(
     Ok((change, options))
 }
 
+/// Returns the texts of the objections of these kinds.
+fn texts(all: &[Objection], kinds: &[Kind]) -> impl Iterator<Item = String> {
+    let found = all.iter().filter(|it| kinds.contains(&it.kind));
+    found.map(|it| it.text.clone())
+}
+
 /// Computes the plan for a change. Plans are CPU-bound, so only one is computed at a time.
 fn compute_plan(
     request: &mut ApiRequest,
     change: &ChangeRequest,
-    deletions: DeletionPolicy,
+    consent: Consent,
 ) -> Result<ApiResponse, Problem> {
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);
-    let plan = plan_with_check(&mut request.access, change, |old, new| {
-        deletions.check(old, new)
-    })?;
+    let mut plan = plan(&mut request.access, change, &consent.into())?;
+    let only_safe = Consent {
+        is_forced: true,
+        ..consent
+    };
+    only_safe.check(&plan.objections)?;
+    (plan.notes).extend(texts(&plan.objections, &[Kind::Deletion]));
+    let refusal = consent.check(&plan.objections).err();
+    (plan.notes).extend(refusal.map(|it| format!("{}; this needs \"force\"", it.text())));
     ApiResponse::json(PlanPreview::from(plan))
 }
 
@@ -260,35 +271,43 @@ pub(super) fn commit_or_plan(
     // A flag applies if it is set in the body or in the query.
     let flags = QueryFlags::parse(&request.query)?;
     let is_dry_run = options.dry_run || flags.dry_run;
-    let deletions = match change {
-        ChangeRequest::Text { .. } if options.safe || flags.safe => DeletionPolicy::RefuseWithHolds,
-        _ if options.safe || flags.safe => DeletionPolicy::Refuse,
-        ChangeRequest::Text { .. } if !options.force && is_dry_run => DeletionPolicy::WarnOfRunning,
-        ChangeRequest::Text { .. } if !options.force => DeletionPolicy::ProtectRunning,
-        _ => DeletionPolicy::Report,
+    let consent = Consent {
+        is_forced: options.force,
+        // A script that passes each plan on would not notice a truncated text.
+        accepts: match options.shown.is_some() || is_dry_run {
+            true => &[
+                Kind::Conflict,
+                Kind::Misconfigured,
+                Kind::Cycle,
+                Kind::Outage,
+            ],
+            false => &[],
+        },
+        refuses: match options.safe || flags.safe {
+            true => &[Kind::Deletion, Kind::LiftedHold],
+            false => &[],
+        },
     };
     if is_dry_run {
-        return compute_plan(request, change, deletions);
+        return compute_plan(request, change, consent);
     }
-    let is_protected = !options.force && options.shown.is_none() && change.may_stop_by_mistake();
     let options = CommitOptions {
         shown: options.shown,
         requires_version: true,
-        force: options.force,
+        terms: consent.into(),
+        is_dry_run: false,
         comment: options.comment,
         confirm_within_s: options.confirm_within_s.filter(|seconds| *seconds > 0),
     };
-    let CommitOutcome { changed, notes } =
-        commit_with_check(request.cluster(), change, &options, |access, old, new| {
-            let notes = deletions.check(old, new)?;
-            if is_protected {
-                systole_admin::analysis::two_nodes::refuse_first_service(access, old, new)?;
-                let trial = try_on_nodes(access, old, new, DeviceCheck::Parameters);
-                refuse_harm(old, new, &trial.faults)
-                    .map_err(|it| it.with_hint("if that is intended, send \"force\": true"))?;
-            }
-            Ok(notes)
-        })?;
+    let CommitOutcome {
+        changed,
+        mut notes,
+        accepted,
+    } = commit(request.cluster(), change, &options)?;
+    notes.extend(texts(
+        &accepted,
+        &[Kind::Conflict, Kind::Doubt, Kind::Deletion],
+    ));
     ApiResponse::json(ChangeResult {
         command: change.command_line(),
         changed,
@@ -351,19 +370,19 @@ fn end_trial(request: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Proble
         let hint = "GET /api/v1/trial shows the change that is awaiting confirmation";
         return Err(Failure::usage(text).with_hint(hint).into());
     }
-    let number = match body.force {
-        true => cluster_status(request.cluster())?.trial.map(|it| it.number),
-        false => None,
+    let number = match body.number {
+        None if body.force => cluster_status(request.cluster())?.trial.map(|it| it.number),
+        named => named,
     };
-    let with_hint = |it: Failure| {
-        match it.exit {
-        _ if it.message.starts_with(UnconfirmedChangeInfo::FOREIGN) => it.with_hint(
+    let with_hint = |rejection| {
+        match rejection {
+        EndRejection::Foreign(_, failure) => failure.with_hint(
             "GET /api/v1/changes shows what became of yours; if you mean this one, send \"force\": true",
         ),
-        crate::terms::CrmExit::UNSAFE => {
-            it.with_hint("POST /api/v1/changes/NUMBER/undo can take that back too")
+        EndRejection::Needed(_, failure) => {
+            failure.with_hint("POST /api/v1/changes/NUMBER/undo can take that back too")
         }
-        _ => it,
+        EndRejection::Failed(failure) => failure,
     }
     };
     let notes = resolve_unconfirmed_change(request.cluster(), number, keep, &body.comment)

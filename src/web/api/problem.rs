@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
 use crate::terms::CrmExit;
+use systole_admin::change::objections::{ObjectionKind, Refusal};
 use systole_admin::change::{CommitRejection, Plan};
 use systole_admin::failure::Failure;
 
@@ -208,10 +209,32 @@ impl From<Failure> for Problem {
     }
 }
 
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        let hint = match refusal.kind() {
+            ObjectionKind::Conflict => {
+                "review the plan and send its version and digest, or send \"force\": true"
+            }
+            ObjectionKind::Omission => {
+                "to keep the objects that a text omits, send \"how\": \"update\"; to delete them, \
+                 stop them first or send \"force\": true"
+            }
+            ObjectionKind::Deletion => {
+                "\"safe\" is set; to keep the objects that a text omits, send \"how\": \"update\"; \
+                 to delete them, omit \"safe\""
+            }
+            ObjectionKind::LiftedHold => "if that is intended, omit \"safe\"",
+            _ => "if that is intended, send \"force\": true",
+        };
+        refusal.to_failure(hint).into()
+    }
+}
+
 impl From<CommitRejection> for Problem {
     fn from(rejection: CommitRejection) -> Self {
         match rejection {
             CommitRejection::Failed(failure) => failure.into(),
+            CommitRejection::Refused(refusal) => refusal.into(),
             CommitRejection::Otherwise(plan) => {
                 let mut problem = Self::new(
                     StatusCode::CONFLICT,

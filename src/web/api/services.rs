@@ -16,12 +16,7 @@ pub(super) fn problems(request: &mut ApiRequest) -> Result<ApiResponse, Problem>
 
 pub(super) fn add(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let (service, options) = parse_change_body(request)?;
-    let force = options.force;
-    commit_or_plan(
-        request,
-        &ChangeRequest::AddService { service, force },
-        options,
-    )
+    commit_or_plan(request, &ChangeRequest::AddService(service), options)
 }
 
 pub(super) fn remove(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {

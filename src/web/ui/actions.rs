@@ -11,7 +11,9 @@ use super::components::{
 use super::forms::{FormFields, PageResponse};
 use super::layout::PageContent;
 use super::permissions::UiPermission;
-use super::plan::{FormRejection, describe_effect, render_diff, render_plan, reviewed_plan};
+use super::plan::{
+    FormRejection, describe_effect, plan_for, render_diff, render_plan, reviewed_plan,
+};
 use super::progress::commit_change;
 use super::snapshot::PageContext;
 use crate::i18n::Locale;
@@ -21,7 +23,7 @@ use systole_admin::analysis::dashboard::DashboardHealth;
 use systole_admin::analysis::explain::{ExplainContext, resource::score_tables};
 use systole_admin::change::{
     ChangeRequest, CommitOptions, CommitRejection, MoveLifetime, NodeOperation, Plan,
-    ResourceOperation, plan,
+    ResourceOperation, objections::Consent,
 };
 use systole_admin::failure::Failure;
 use systole_admin::ops::resource::unknown_resource_error;
@@ -367,7 +369,7 @@ pub(super) fn handle_request(
     };
     let change = action.change(form).ok_or_else(unknown)?;
     let compute_plan = |context: &PageContext| -> Result<Plan, Failure> {
-        let mut plan = plan(&mut *context.user_access(), &change)?;
+        let mut plan = plan_for(context, &change)?;
         if let (UiActionKind::Fence, ActionTarget::Node(name)) = (action.kind, &action.target) {
             // The user confirms fencing by typing the node name, so omit the redundant warning that
             // this node will be fenced.
@@ -439,6 +441,7 @@ pub(super) fn commit_options(
     };
     CommitOptions {
         shown: Some(mark),
+        terms: Consent::REVIEWED.into(),
         comment: form.get("comment").map(str::to_owned),
         confirm_within_s: rolls_back.then_some(CONFIRM_TIMEOUT_S),
         ..CommitOptions::default()

@@ -14,7 +14,8 @@ use super::layout::{PageContent, capitalize, to_headline as headline_of};
 use super::objects::render_tabs;
 use super::permissions::UiPermission;
 use super::plan::{
-    FormRejection, describe_effect, failure_http_status, render_diff, render_plan, reviewed_plan,
+    FormRejection, describe_effect, failure_http_status, plan_for, render_diff, render_plan,
+    reviewed_plan,
 };
 use super::progress::commit_change;
 use super::snapshot::PageContext;
@@ -25,7 +26,7 @@ use crate::rpc::AdminRequest;
 use crate::terms::CrmExit;
 use crate::xml::Element;
 use systole_admin::analysis::dashboard::DashboardHealth;
-use systole_admin::change::{ChangeRequest, Plan, config_version, plan};
+use systole_admin::change::{ChangeRequest, Plan, config_version};
 use systole_admin::failure::Failure;
 use systole_admin::masking::masker_for;
 use systole_admin::ops::config_history::{
@@ -116,7 +117,7 @@ pub(super) fn handle_request(
             }
         };
     }
-    let check = match plan(&mut *context.user_access(), &change) {
+    let check = match plan_for(context, &change) {
         Ok(plan) => DraftCheck::Valid(Box::new(plan)),
         Err(failure) => DraftCheck::Invalid(with_position(failure, &draft.text)),
     };

@@ -8,7 +8,7 @@ use super::layout::PageContent;
 use super::plan::exit_http_status;
 use super::snapshot::PageContext;
 use crate::terms::CrmExit;
-use systole_admin::change::resolve_unconfirmed_change;
+use systole_admin::change::{EndRejection, resolve_unconfirmed_change};
 use systole_admin::failure::Failure;
 
 /// Confirms or rolls back the change, then redirects to the previous page.
@@ -38,17 +38,16 @@ pub(super) fn confirm_or_revert(
                 context.locale.other_change_pending(),
             ));
         }
-        match (
-            resolve_unconfirmed_change(&mut *context.user_access(), shown, keep, ""),
-            pending,
-        ) {
+        match resolve_unconfirmed_change(&mut *context.user_access(), shown, keep, "") {
             // The preview names what depends on the change.
-            (Err(failure), Some(number)) if !keep && failure.exit == CrmExit::UNSAFE => {
-                return Ok(PageResponse::Redirect(format!(
-                    "/configuration/changes/{number}/undo"
-                )));
+            Err(EndRejection::Needed(number, _)) => {
+                let path = format!("/configuration/changes/{number}/undo");
+                return Ok(PageResponse::Redirect(path));
             }
-            (result, _) => drop(result?),
+            Err(EndRejection::Foreign(_, failure) | EndRejection::Failed(failure)) => {
+                return Err(failure);
+            }
+            Ok(_) => {}
         }
     }
     Ok(PageResponse::Redirect(back))

@@ -6,10 +6,12 @@ use maud::{Html, html};
 use super::components::{SourcedText, crm_message, resource_link};
 use super::forms::FormFields;
 use super::layout::{capitalize, to_headline};
+use super::snapshot::PageContext;
 use crate::i18n::Locale;
 use crate::terms::CrmExit;
 use systole_admin::analysis::dashboard::DashboardHealth;
-use systole_admin::change::{CommitRejection, Interrupted, Mark, Plan};
+use systole_admin::change::objections::{Consent, Refusal};
+use systole_admin::change::{ChangeRequest, CommitRejection, Interrupted, Mark, Plan, plan};
 use systole_admin::failure::Failure;
 
 /// Maximum number of services named in a sentence.
@@ -41,6 +43,7 @@ impl FormRejection {
             CommitRejection::Otherwise(_) => {
                 Self::new(CrmExit::OLD, locale.cluster_state_changed())
             }
+            CommitRejection::Refused(refusal) => Self::from(&refusal_error(refusal)),
             CommitRejection::Failed(failure) => match failure.exit {
                 CrmExit::OLD => Self::new(CrmExit::OLD, locale.form_configuration_changed()),
                 CrmExit::INDETERMINATE | CrmExit::TIMEOUT => {
@@ -68,6 +71,22 @@ impl From<&Failure> for FormRejection {
             help: help.map(|it| SourcedText::Crm(capitalize(it))),
         }
     }
+}
+
+/// A user accepts the objections that the plan shows, and cannot force the others.
+pub(super) fn refusal_error(refusal: &Refusal) -> Failure {
+    refusal.to_failure("revise the change")
+}
+
+/// Returns the plan of a change that the user could commit.
+pub(super) fn plan_for(context: &PageContext, change: &ChangeRequest) -> Result<Plan, Failure> {
+    let plan = plan(
+        &mut *context.user_access(),
+        change,
+        &Consent::REVIEWED.into(),
+    )?;
+    (Consent::REVIEWED.check(&plan.objections)).map_err(|it| refusal_error(&it))?;
+    Ok(plan)
 }
 
 /// Returns the severity of an action's effect on services, and a sentence that describes the

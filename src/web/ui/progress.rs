@@ -60,6 +60,7 @@ pub(super) fn commit_change(
         };
         let result = result.map_err(|it| match it {
             CommitRejection::Failed(failure) => failure,
+            CommitRejection::Refused(refusal) => super::plan::refusal_error(&refusal),
             CommitRejection::Otherwise(_) => outdated_error("the plan has changed"),
         });
         if let Err(failure) = &result {

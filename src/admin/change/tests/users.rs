@@ -213,6 +213,7 @@ fn play(seed: u64) -> [usize; 2] {
                 let told: String = conflicts.map(|it| it.text.as_str()).collect();
                 let options = CommitOptions {
                     shown: Some(preview.mark.clone()),
+                    terms: crate::change::objections::Consent::REVIEWED.into(),
                     ..CommitOptions::default()
                 };
                 if commit(shared, &staged, &options).is_ok() {
@@ -232,7 +233,7 @@ fn play(seed: u64) -> [usize; 2] {
                     *draft = Draft::default();
                 } else {
                     assert_eq!(configuration(&shared.cib), before);
-                    draft.preview = plan(shared, &staged).ok();
+                    draft.preview = plan(shared, &staged, &Default::default()).ok();
                 }
             }
             (kind @ 0..2, Some(number), _) if draft.edits.is_empty() => {
@@ -241,7 +242,7 @@ fn play(seed: u64) -> [usize; 2] {
                 draft.added = only_in(&inverse.result, &inverse.base);
                 if kind == 0 {
                     draft.edits.push(ChangeRequest::Undo { number });
-                    draft.preview = plan(shared, &draft.edits[0]).ok();
+                    draft.preview = plan(shared, &draft.edits[0], &Default::default()).ok();
                     draft.edits.retain(|_| draft.preview.is_some());
                     continue;
                 }
@@ -250,12 +251,17 @@ fn play(seed: u64) -> [usize; 2] {
                 check(&before, &after, &std::mem::take(draft), "");
                 let old = shared.cib.0.root().clone();
                 assert!(
-                    write_if_unchanged(shared, &old, &with_configuration(&old, after), None)
-                        .unwrap()
+                    crate::change::commit::write_if_unchanged(
+                        shared,
+                        &old,
+                        &with_configuration(&old, after),
+                        None
+                    )
+                    .unwrap()
                 );
             }
             (0..5, ..) if !draft.edits.is_empty() => {
-                draft.preview = plan(shared, &staged).ok();
+                draft.preview = plan(shared, &staged, &Default::default()).ok();
                 if draft.preview.is_none() {
                     *draft = Draft::default();
                 }

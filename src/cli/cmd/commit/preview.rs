@@ -3,97 +3,38 @@
 use serde_json::json;
 
 use crate::{
-    analysis::forecast::{self, Forecast},
+    analysis::forecast,
     args::CommitArgs,
-    change::{
-        self, config_version, configuration_diff, forecast_steps, query_quorum, risks::Trial,
-    },
-    cib::{Cib, edit::configuration_of},
-    clock,
+    change::{Plan, objections::ObjectionKind},
     cmd::secret,
     failure::Failure,
-    ops::safeguards::removed_safeguards,
     shell::Shell,
-    xml::Element,
 };
 
-/// What a change would do.
-pub(super) struct Preview {
-    forecast: Forecast,
-    diff: String,
-    removed_safeguards: Vec<String>,
-    version: String,
-    /// Identifies the plan, also for a commit through the REST API.
-    pub(super) digest: String,
-}
-
-impl Preview {
-    pub(super) fn new(shell: &mut Shell, old: &Element, new: &Element) -> Result<Self, Failure> {
-        let forecast = forecast_steps(
-            old,
-            std::slice::from_ref(new),
-            query_quorum(&mut *shell.access)?,
-        )?;
-        let diff = configuration_diff(old, new);
-        Ok(Self {
-            digest: change::digest(&forecast, old, &diff, &[]),
-            version: config_version(&Cib::new(old.clone())),
-            removed_safeguards: removed_safeguards(
-                &configuration_of(old),
-                &configuration_of(new),
-                clock::wall_s(),
-            ),
-            forecast,
-            diff,
-        })
+pub(super) fn print(shell: &mut Shell, plan: &Plan, options: &CommitArgs) -> Result<(), Failure> {
+    let (secrets, faults) = (secret::pending_names(shell), &plan.trial.risks);
+    if options.json {
+        let mut report = forecast::as_json(&plan.forecast);
+        if let Some(risks) = report["guard_rails"].as_array_mut() {
+            let lifted = (plan.objections.iter()).filter(|it| it.kind == ObjectionKind::LiftedHold);
+            risks.extend(lifted.map(|it| json!({ "kind": "removes-safeguard", "text": it.text })));
+            risks.extend((faults.iter()).map(|it| json!({ "kind": "validation", "text": it })));
+        }
+        report["version"] = json!(plan.mark.version);
+        report["digest"] = json!(plan.mark.digest);
+        report["diff"] = json!(plan.diff);
+        report["secrets"] = json!(secrets);
+        return shell.print_line(&format!("{report:#}"));
     }
-
-    /// Returns what `--safe` rejects.
-    pub(super) fn risks(&self, trial: &Trial) -> Vec<String> {
-        let forecast = self.forecast.rails.iter().map(ToString::to_string);
-        let tried = trial.risks.iter().map(|it| it.text.clone());
-        forecast
-            .chain(self.removed_safeguards.clone())
-            .chain(tried)
-            .collect()
+    let mut text = forecast::as_text(&plan.forecast);
+    if plan.forecast.rails.is_empty() && !faults.is_empty() {
+        text.push_str("Warnings:\n");
     }
-
-    pub(super) fn print(
-        &self,
-        shell: &mut Shell,
-        trial: &Trial,
-        options: &CommitArgs,
-    ) -> Result<(), Failure> {
-        let secrets = secret::pending_names(shell);
-        if options.json {
-            let mut report = forecast::as_json(&self.forecast);
-            if let Some(risks) = report["guard_rails"].as_array_mut() {
-                let removed = self.removed_safeguards.iter();
-                risks.extend(
-                    removed.map(|text| json!({ "kind": "removes-safeguard", "text": text })),
-                );
-                risks.extend(trial.risks.iter().map(|it| json!(it)));
-            }
-            report["version"] = json!(self.version);
-            report["digest"] = json!(self.digest);
-            report["diff"] = json!(self.diff);
-            report["secrets"] = json!(secrets);
-            return shell.print_line(&format!("{report:#}"));
-        }
-        let mut text = forecast::as_text(&self.forecast);
-        if self.forecast.rails.is_empty() && !trial.risks.is_empty() {
-            text.push_str("Warnings:\n");
-        }
-        text.extend(trial.risks.iter().map(|it| format!("  ! {}\n", it.text)));
-        text.extend(
-            secrets
-                .iter()
-                .map(|it| format!("Stores the secret {it}.\n")),
-        );
-        shell.show(&text)?;
-        match options.dry_run && !self.diff.is_empty() {
-            true => shell.print_line(&self.diff),
-            false => Ok(()),
-        }
+    text.extend(faults.iter().map(|it| format!("  ! {it}\n")));
+    text.extend((secrets.iter()).map(|it| format!("Stores the secret {it}.\n")));
+    shell.show(&text)?;
+    match options.dry_run && !plan.diff.is_empty() {
+        true => shell.print_line(&plan.diff),
+        false => Ok(()),
     }
 }

@@ -186,14 +186,14 @@ fn compare(seed: u64) -> Option<Result<(), String>> {
         world.run_for(2_000);
     }
     let action = world.random_action(hosts);
-    let preview = plan(&mut world.view(), &action).ok()?;
+    let preview = plan(&mut world.view(), &action, &Default::default()).ok()?;
     let is_fencing = action.command_line().contains("fence");
     let down = world
         .carry_out(&action)
         .then(|| world.run_for(if is_fencing { 30_000 } else { 4_000 }))?;
 
     let services = preview
-        .placement
+        .placement()
         .iter()
         .filter(|it| it.0 != "power" && !it.1.is_empty());
     let roles = |on: &BTreeMap<String, Role>| {

@@ -98,8 +98,17 @@ impl AccessTokenClaims {
     /// the token must have been verified before.
     #[doc(hidden)]
     pub fn unverified_name(token: &BearerSecret) -> Option<String> {
-        let (coded, _) = token.0.strip_prefix(TOKEN_PREFIX)?.split_once('.')?;
-        decode::<Self>(coded)?.name
+        Self::unverified(token)?.name
+    }
+
+    /// The same for the id of its user.
+    #[doc(hidden)]
+    pub fn unverified_uid(token: &BearerSecret) -> Option<u32> {
+        Some(Self::unverified(token)?.uid)
+    }
+
+    fn unverified(token: &BearerSecret) -> Option<Self> {
+        decode(token.0.strip_prefix(TOKEN_PREFIX)?.split_once('.')?.0)
     }
 
     /// Returns the label under which the token is revoked.

@@ -9,11 +9,13 @@ use crate::ui::components::{StatusStyle, crm_message, render_icon};
 use crate::ui::configuration::hidden_commit_fields;
 use crate::ui::forms::{FormFields, PageResponse};
 use crate::ui::permissions::UiPermission;
-use crate::ui::plan::{FormRejection, describe_effect, render_diff, render_plan, reviewed_plan};
+use crate::ui::plan::{
+    FormRejection, describe_effect, plan_for, render_diff, render_plan, reviewed_plan,
+};
 use crate::ui::progress::commit_change;
 use crate::ui::snapshot::PageContext;
-use systole_admin::change::risks::{DeviceCheck, try_on_nodes};
-use systole_admin::change::{ChangeRequest, plan};
+use systole_admin::change::ChangeRequest;
+use systole_admin::change::trial::{DeviceCheck, try_on_nodes};
 
 /// Identifies the requested change. A commit must match the previewed change as well as the plan,
 /// since different changes can have the same plan.
@@ -47,12 +49,7 @@ fn render_device_test(context: &PageContext, change: &ChangeRequest, device: &st
         return html! {};
     };
     let trial = try_on_nodes(access, old.root(), new.root(), DeviceCheck::Test(device));
-    let problems: Vec<_> = trial
-        .risks
-        .into_iter()
-        .map(|it| it.text)
-        .chain(trial.unchecked)
-        .collect();
+    let problems: Vec<_> = trial.risks.into_iter().chain(trial.unchecked).collect();
     html! {
         @for it in &problems { (render_verdict(StatusStyle::ALERT, &crm_message(it))) }
         @if problems.is_empty() { p { (context.locale.device_test_result(trial.checked > 1)) } }
@@ -100,7 +97,7 @@ impl Review<'_> {
         );
         let (details, ready) = match &self.change {
             Err(explanation) => (explanation.clone(), None),
-            Ok(change) => match plan(&mut *context.user_access(), change) {
+            Ok(change) => match plan_for(context, change) {
                 Err(failure) => {
                     let error = FormRejection::from(&failure);
                     let shown = self.rejection.as_ref().map(|it| &it.sentence);

@@ -42,15 +42,8 @@ pub(super) fn handle_request(context: &PageContext, form: &FormFields) -> PageRe
         "/resources/{}",
         percent_encode(form.get("name").unwrap_or_default())
     );
-    let change = requested(form).map(|service| {
-        staging::after_staged(
-            context,
-            ChangeRequest::AddService {
-                service,
-                force: false,
-            },
-        )
-    });
+    let change = requested(form)
+        .map(|service| staging::after_staged(context, ChangeRequest::AddService(service)));
     let (mut status, mut rejection) = (StatusCode::OK, None);
     match &change {
         _ if !form.is_submission => {}

@@ -1,10 +1,10 @@
-//! Finds the services that a change would stop although it does not ask for that. The shell and the
-//! API refuse such a change unless it is forced, or its plan has been confirmed.
+//! Finds the services that a change would stop although it does not ask for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use systole_protocol::readiness::{FaultKind, NodeFault};
 
+use super::{Objection, ObjectionKind};
 use crate::{
     analysis::{
         explain::describe_cycle,
@@ -15,29 +15,29 @@ use crate::{
     cib::Cib,
     clock,
     coordinator::ownership,
-    failure::Failure,
     ops::facts::facts_of,
     policy::{self, facts::Facts},
-    terms::{CrmExit, text},
+    terms::text,
     xml::Element,
 };
 
-/// The beginning of a refusal's message.
-pub const REFUSAL: &str = "nothing was changed, because the change";
+/// Objects if the change of the CIB from `old` to `new` adds what can never work, takes a running
+/// service down, or has a node fenced. `faults` are what the nodes have found in the changed resources.
+pub(super) fn find(
+    old: &Element,
+    new: &Element,
+    faults: &[NodeFault],
+    needs_outages: bool,
+) -> Option<Objection> {
+    let (before, after) = old.child("configuration").zip(new.child("configuration"))?;
+    misconfigured(before, faults).or_else(|| {
+        (before != after && !only_adds_resources(before, after)).then_some(())?;
+        cycle(old, new).or_else(|| needs_outages.then(|| outage(old, new, faults))?)
+    })
+}
 
-/// Fails if the change of the CIB from `old` to `new` takes a running service down, has a node
-/// fenced, or adds what can never work. `faults` are what the nodes have found in the changed resources. The caller adds the hint.
-pub fn refuse_harm(old: &Element, new: &Element, faults: &[NodeFault]) -> Result<(), Failure> {
-    let (Some(before), Some(after)) = (old.child("configuration"), new.child("configuration"))
-    else {
-        return Ok(());
-    };
-    refuse_misconfigured(before, faults)?;
-    if before == after || only_adds_resources(before, after) {
-        return Ok(());
-    }
-    refuse_cycle(old, new)?;
-    refuse_futile_grace(old, new)?;
+fn outage(old: &Element, new: &Element, faults: &[NodeFault]) -> Option<Objection> {
+    let (before, after) = old.child("configuration").zip(new.child("configuration"))?;
     let mut faults = faults.to_vec();
     faults.retain(|(_, it)| it.kind.prevents_start());
     let existing: BTreeMap<&str, &Element> = before
@@ -62,35 +62,34 @@ pub fn refuse_harm(old: &Element, new: &Element, faults: &[NodeFault]) -> Result
     };
     let mut harms: Vec<String> = outages.iter().flatten().map(describe).collect();
     if harms.is_empty() {
-        return Ok(());
+        return None;
     }
     harms.extend(summarize_faults(&faults).into_iter().map(|it| it.text));
-    let text = format!("{REFUSAL} {}", harms.join("; "));
-    Err(Failure::new(CrmExit::UNSAFE, text))
+    let text = format!("the change {}", harms.join("; "));
+    Some(Objection::new(ObjectionKind::Outage, text))
 }
 
 /// Such a mistake does harm only later, for example in a move. An existing resource stays editable.
-fn refuse_misconfigured(before: &Element, faults: &[NodeFault]) -> Result<(), Failure> {
+fn misconfigured(before: &Element, faults: &[NodeFault]) -> Option<Objection> {
     let is_new = |id: &str| (before.child("resources")).is_none_or(|it| it.find_id(id).is_none());
     let mut mistakes = faults.iter().map(|it| &it.1);
-    match mistakes.find(|it| it.kind == FaultKind::Misconfigured && is_new(&it.subject)) {
-        Some(it) => Err(Failure::new(
-            CrmExit::UNSAFE,
-            format!("{REFUSAL} misconfigures {}: {}", it.subject, it.cause),
-        )),
-        None => Ok(()),
-    }
+    let fault = mistakes.find(|it| it.kind == FaultKind::Misconfigured && is_new(&it.subject))?;
+    let text = format!(
+        "the change misconfigures {}: {}",
+        fault.subject, fault.cause
+    );
+    Some(Objection::new(ObjectionKind::Misconfigured, text))
 }
 
-/// Refuses a new `stop-grace` if none of the running services that get it could be killed.
-fn refuse_futile_grace(old: &Element, new: &Element) -> Result<(), Failure> {
+/// Objects to a new `stop-grace` if none of the running services that get it could be killed.
+pub(super) fn futile_grace(old: &Element, new: &Element) -> Option<Objection> {
     const NAME: &str = "stop-grace";
     let mut configured = new
         .child("configuration")
         .into_iter()
         .flat_map(Element::descendants);
     if !configured.any(|it| it.get("name") == Some(NAME)) {
-        return Ok(());
+        return None;
     }
     let cib = Cib::new(old.clone());
     let (before, after) = (facts_of(&cib), facts_of(&Cib::new(new.clone())));
@@ -102,23 +101,18 @@ fn refuse_futile_grace(old: &Element, new: &Element) -> Result<(), Failure> {
         let id = it.base_resource();
         grace(&after, id).is_some() && grace(&before, id).is_none()
     }));
-    match affected
-        .first()
-        .filter(|_| affected.iter().all(|it| survives_kill(*it)))
-    {
-        Some(it) => Err(Failure::new(
-            CrmExit::CONFIG,
-            format!(
-                "nothing was changed: {NAME} would have no effect, because a kill may not end {}",
-                it.base_resource()
-            ),
-        )),
-        None => Ok(()),
-    }
+    let text = format!(
+        "{NAME} would have no effect, because a kill may not end {}",
+        affected.first()?.base_resource()
+    );
+    (affected.iter().all(|it| survives_kill(*it))).then(|| Objection {
+        remedy: Some("omit it; `crm doctor` says what else would shorten the failover"),
+        ..Objection::new(ObjectionKind::Futile, text)
+    })
 }
 
 /// Running services keep running in an ordering cycle, but could never start again.
-fn refuse_cycle(old: &Element, new: &Element) -> Result<(), Failure> {
+fn cycle(old: &Element, new: &Element) -> Option<Objection> {
     let cycle_at_start = |cib: &Element| {
         let constraints = cib.descend(&["configuration", "constraints"])?;
         constraints.child("rsc_order")?;
@@ -129,13 +123,9 @@ fn refuse_cycle(old: &Element, new: &Element) -> Result<(), Failure> {
         let outcome = policy::schedule(&stopped, &clock::input_at(clock::wall_s()));
         describe_cycle(&outcome).map(str::to_owned)
     };
-    match cycle_at_start(new).filter(|_| cycle_at_start(old).is_none()) {
-        Some(cycle) => Err(Failure::new(
-            CrmExit::UNSAFE,
-            format!("{REFUSAL} keeps services from starting: {cycle}"),
-        )),
-        None => Ok(()),
-    }
+    let cycle = cycle_at_start(new).filter(|_| cycle_at_start(old).is_none())?;
+    let text = format!("the change keeps services from starting: {cycle}");
+    Some(Objection::new(ObjectionKind::Cycle, text))
 }
 
 /// Whether the change only appends resources that compete for no capacity. A script may make
@@ -245,8 +235,7 @@ mod tests {
             .iter()
             .map(|it| (it.to_string(), fault.clone()));
         let old = running();
-        let result = refuse_harm(&old, &changed(&old, text), &Vec::from_iter(faults));
-        result.err().map(|it| it.message)
+        find(&old, &changed(&old, text), &Vec::from_iter(faults), true).map(|it| it.text)
     }
 
     #[test]
@@ -272,7 +261,7 @@ mod tests {
         let new = changed(&old, "primitive twin Dummy");
         let is_refused = |id: &str| {
             let fault = Fault::new(FaultKind::Misconfigured, id, "web also manages nginx");
-            refuse_harm(&old, &new, &[("n1".into(), fault)]).is_err()
+            find(&old, &new, &[("n1".into(), fault)], true).is_some()
         };
         assert!(is_refused("twin") && !is_refused("web"));
     }

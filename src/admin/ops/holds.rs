@@ -11,7 +11,7 @@ use crate::{
 use super::{agent_state, object::is_resource};
 
 /// Describes each safeguard that the configuration `old` has and `new` lacks.
-pub fn removed_safeguards(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
+pub fn describe_lifted(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
     let state = agent_state::dropped_keys(old, new).into_iter();
     let mut removed: Vec<String> = state
         .map(|key| format!("removes {key}, which an agent or fence handler wrote"))
@@ -169,14 +169,14 @@ mod tests {
             "<nvpair name='is-managed' value='false'/>",
         );
         assert_eq!(
-            removed_safeguards(&held, &parse("", ""), 0),
+            describe_lifted(&held, &parse("", ""), 0),
             [
                 "turns stop-all-resources off",
                 "lifts level-limit, which can make a downgrade impossible",
                 "makes db managed again"
             ]
         );
-        assert!(removed_safeguards(&parse("", ""), &held, 0).is_empty());
-        assert!(removed_safeguards(&held, &held, 0).is_empty());
+        assert!(describe_lifted(&parse("", ""), &held, 0).is_empty());
+        assert!(describe_lifted(&held, &held, 0).is_empty());
     }
 }

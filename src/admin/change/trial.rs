@@ -1,19 +1,22 @@
 //! The mistakes in a change that only a trial shows: the nodes validate what it adds or changes.
 
+use systole_host::process::secrets::Secret;
 use systole_protocol::readiness::{NodeFault, ReadinessRequest};
 
-use super::plan::{GuardRail, forecast_steps};
 use crate::{
     access::Access,
     analysis::{
         explain::DryRunCib,
-        forecast::{ChangeWarning, is_affordable},
+        forecast::{self, ChangeWarning, Forecast, is_affordable},
         readiness::{newly_tied, summarize_faults},
         service::{Impairment, services},
     },
     cib::{self, Cib, Command},
+    clock,
     failure::Failure,
-    ops::{facts::facts_of, readiness},
+    language::secret::mask_values,
+    ops::{facts::facts_of, object::AttributeSetKind, readiness, resource::put_pair},
+    terms::CrmExit,
     xml::{Element, write},
 };
 
@@ -29,10 +32,10 @@ pub enum DeviceCheck<'a> {
 }
 
 /// The result of a trial.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Trial {
     /// What would fail.
-    pub risks: Vec<GuardRail>,
+    pub risks: Vec<String>,
     /// The faults behind these risks.
     pub faults: Vec<NodeFault>,
     /// A sentence for each node that could not be checked.
@@ -45,14 +48,20 @@ fn differs(old: &Element, new: &Element, section: &str) -> bool {
     old.descend(&["configuration", section]) != new.descend(&["configuration", section])
 }
 
-fn is_small(cib: &Element) -> bool {
+pub(super) fn is_small(cib: &Element) -> bool {
     let count = |tag| cib.descendants().filter(|it| it.is(tag)).count();
     is_affordable(count("node"), count("primitive"))
 }
 
+fn forecast_of(old: &Element, new: &Element) -> Result<Forecast, Failure> {
+    let input = clock::input_at(clock::wall_s());
+    forecast::forecast_with_quorum(old, std::slice::from_ref(new), &input, None)
+        .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))
+}
+
 /// Returns the services that a standby, move or ban would leave down. `change` gets a copy of the CIB.
 /// With `is_thorough`, the nodes check again first, and a cluster of any size is forecast.
-pub fn relocation_risks(
+pub fn try_relocation(
     access: &mut dyn Access,
     is_thorough: bool,
     change: impl FnOnce(&mut dyn Access) -> Result<(), Failure>,
@@ -69,8 +78,13 @@ pub fn relocation_risks(
     }
     let mut copy = DryRunCib(old.clone());
     change(&mut copy)?;
-    let replicas = lost_replicas(&old, &copy.0);
-    let rails = forecast_steps(old.root(), &[copy.0.into_root()], None)?.rails;
+    relocation_risks(old.root(), copy.0.root())
+}
+
+pub(super) fn relocation_risks(old: &Element, new: &Element) -> Result<Vec<String>, Failure> {
+    let rails = forecast_of(old, new)?.rails;
+    let old = Cib::new(old.clone());
+    let replicas = lost_replicas(&old, &Cib::new(new.clone()));
     let class = |id: &str| old.section("resources")?.find_id(id)?.get("class");
     let risks = rails.iter().filter(|it| match it {
         ChangeWarning::Nowhere { rsc, .. } => class(rsc) != Some("stonith"),
@@ -130,29 +144,51 @@ pub fn try_on_nodes(
     let response = readiness::request(access, request);
     let faults = readiness::faults_in(&response);
     Trial {
-        risks: summarize_faults(&faults)
-            .into_iter()
-            .map(|it| GuardRail {
-                kind: "validation",
-                text: it.text,
-            })
-            .collect(),
+        risks: Vec::from_iter(summarize_faults(&faults).into_iter().map(|it| it.text)),
         faults,
         unchecked: readiness::unchecked_nodes(&response),
         checked: response.iter().filter(|(_, it)| it.is_ok()).count(),
     }
 }
 
+/// Like [`try_on_nodes`], with secrets that the nodes do not have yet.
+pub(super) fn try_with_secrets(
+    access: &mut dyn Access,
+    old: &Element,
+    new: &Element,
+    secrets: &[Secret],
+    devices: DeviceCheck<'_>,
+) -> Trial {
+    let mut new = new.clone();
+    for it in secrets {
+        // A resource that the change lacks is not tried.
+        let _ = put_pair(
+            &mut new,
+            AttributeSetKind::Params,
+            &it.rsc,
+            &it.param,
+            Some(&it.value),
+        );
+    }
+    let mut trial = try_on_nodes(access, old, &new, devices);
+    let values = Vec::from_iter(secrets.iter().map(|it| it.value.clone()));
+    let causes = trial.faults.iter_mut().map(|it| &mut it.1.cause);
+    for text in trial.risks.iter_mut().chain(causes) {
+        *text = mask_values(text, &values);
+    }
+    trial
+}
+
 /// Returns the probable mistakes in a change of a live cluster that gets no preview. What a command
 /// plainly asks for, such as a stop, is no mistake.
-pub fn probable_mistakes(trial: &Trial, old: &Element, new: &Element) -> Vec<String> {
+pub(super) fn probable_mistakes(trial: &Trial, old: &Element, new: &Element) -> Vec<String> {
     let sections = ["resources", "constraints", "fencing-topology"];
     if !sections.iter().any(|it| differs(old, new, it)) {
         return Vec::new();
     }
-    let mut found: Vec<String> = trial.risks.iter().map(|it| it.text.clone()).collect();
+    let mut found = trial.risks.clone();
     if is_small(new)
-        && let Ok(forecast) = forecast_steps(old, std::slice::from_ref(new), None)
+        && let Ok(forecast) = forecast_of(old, new)
     {
         let is_latent = |it: &&ChangeWarning| {
             matches!(
