@@ -353,32 +353,36 @@ fn concurrent_one_line_changes_all_apply() {
 }
 
 #[test]
-fn a_file_lifts_no_hold_unnoticed() {
+fn a_file_lifts_only_the_holds_that_it_sets() {
     let node = node();
     node.ok("crm node attribute n1 set site a");
-    let file = write(&node, "all.crm", &node.ok("crm configure save -"));
-    for (hold, named) in [
-        ("node standby n1", "takes n1 out of standby"),
-        ("node maintenance n1", "takes n1 out of maintenance"),
-        ("resource stop db", "starts db"),
-        (
-            "resource move db n1 for 1h",
-            "removes the move cli-prefer-db",
-        ),
+    let text = node.ok("crm configure save -");
+    let file = write(&node, "all.crm", &text);
+    for (hold, shown) in [
+        ("resource move db n1 for 1h", "cli-prefer-db"),
+        ("resource stop db", "target-role=Stopped"),
+        ("node standby n1", "standby=on"),
+        ("node maintenance n1", "maintenance=on"),
     ] {
         node.ok(&format!("crm -w --force {hold}"));
-        let (code, told) = node.refused(&format!("crm apply -f {file} --safe"));
-        assert!(code == 107 && told.contains(named), "{hold}: {code} {told}");
-        let told = String::from_utf8(node.run(&["crm", "apply", "-f", &file]).stderr).unwrap();
-        assert!(told.contains(named), "{hold}: {told}");
+        for command in [
+            "apply --safe -f",
+            "configure load update",
+            "configure load replace",
+        ] {
+            node.ok(&format!("crm {command} {file}"));
+            assert_configured(&node, &[shown], &[]);
+        }
     }
-    node.ok("crm resource stop db");
-    let output = node.run(&["crm", "configure", "load", "update", &file]);
+    let text = text.replace("site=a", "site=a standby=off");
+    let file = write(&node, "online.crm", &text);
+    let (code, told) = node.refused(&format!("crm apply -f {file} --safe"));
     assert!(
-        String::from_utf8(output.stderr)
-            .unwrap()
-            .contains("starts db")
+        code == 107 && told.contains("takes n1 out of standby"),
+        "{code} {told}"
     );
+    node.ok(&format!("crm apply -f {file}"));
+    assert_configured(&node, &["standby=off", "maintenance=on"], &[]);
 }
 
 #[test]

@@ -141,11 +141,17 @@ fn change_log_records_author_and_comment_and_supports_rollback() {
     node.restart();
     assert_eq!(node.ok("crm cib log --json"), before);
 
+    // A rollback takes back the later resource, and keeps the stop.
+    node.ok("crm -w configure primitive e ocf:systole:Dummy");
     let dry = node.ok(&format!("crm cib rollback {number} --dry-run"));
-    assert!(dry.contains("Start d (n1)"), "{dry}");
-    assert!(node.ok("crm resource status d").contains("NOT running"));
+    assert!(
+        dry.contains("Stop e (n1)") && !dry.contains("Start d"),
+        "{dry}"
+    );
+    assert!(node.ok("crm resource status e").contains("running on: n1"));
     node.ok(&format!("crm -w cib rollback {number} --yes"));
-    assert!(node.ok("crm resource status d").contains("running on: n1"));
+    assert!(!node.ok("crm configure show").contains("primitive e"));
+    assert!(node.ok("crm resource status d").contains("NOT running"));
     let line = node.ok("crm cib log -n 1");
     assert!(
         line.contains(&format!("# rolled back to change {number}")),

@@ -15,7 +15,7 @@ use crate::{
         cluster::cluster_status,
         configuration::ConfigSession,
         facts::facts_of,
-        load::{InputFormat, LoadInput, load},
+        load::{InputFormat, LoadInput, LoadMode, load},
         masked_load::load_without_secrets,
         node,
         restart::SavedTargetRoles,
@@ -99,16 +99,7 @@ impl ChangeRequest {
                 language,
                 how: mode,
             } => {
-                let text = LoadInput {
-                    name: INLINE_SOURCE_NAME,
-                    source: text,
-                    language: language.unwrap_or_else(|| InputFormat::detect(text)),
-                };
-                let mut session = ConfigSession::new(old.clone());
-                notes.extend(match access.is_read_only() {
-                    true => load_without_secrets(&mut session, &text, *mode, access.live())?,
-                    false => load(&mut session, &text, *mode, access.live())?,
-                });
+                let session = load_text(access, &old, (text, *language, *mode), false, &mut notes)?;
                 vec![validate_session(&session, &mut notes)?]
             }
             Self::Edit(edit) => {
@@ -150,10 +141,22 @@ impl ChangeRequest {
             }
             Self::Based { base, change } => {
                 let base = with_configuration(old.root(), base.clone());
-                let own = change.evaluate(access, Cib::new(base.clone()), is_forced)?;
+                let seen = Cib::new(base.clone());
+                let own = match &**change {
+                    Self::Text {
+                        text,
+                        language,
+                        how,
+                    } => {
+                        let session =
+                            load_text(access, &seen, (text, *language, *how), true, &mut notes)?;
+                        Self::from(&session).evaluate(access, seen, is_forced)?
+                    }
+                    other => other.evaluate(access, seen, is_forced)?,
+                };
                 let new;
                 (new, conflicts) = rebase(&ConfigEdit::between(&base, own.final_cib()), old.root());
-                notes = own.notes;
+                notes.extend(own.notes);
                 vec![new]
             }
             Self::Session(pending) => {
@@ -206,6 +209,29 @@ impl ChangeRequest {
             conflicts,
         })
     }
+}
+
+fn load_text(
+    access: &dyn Access,
+    old: &Cib,
+    (source, language, mode): (&str, Option<InputFormat>, LoadMode),
+    is_edited_copy: bool,
+    notes: &mut Vec<String>,
+) -> Result<ConfigSession, Failure> {
+    let text = LoadInput {
+        name: INLINE_SOURCE_NAME,
+        source,
+        language: language.unwrap_or_else(|| InputFormat::detect(source)),
+    };
+    let mut session = ConfigSession {
+        is_edited_copy,
+        ..ConfigSession::new(old.clone())
+    };
+    notes.extend(match access.is_read_only() {
+        true => load_without_secrets(&mut session, &text, mode, access.live())?,
+        false => load(&mut session, &text, mode, access.live())?,
+    });
+    Ok(session)
 }
 
 /// Returns the current CIB with an edit, and what the edit overwrites there.

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::{
     access::Access,
+    cib::config::automatic::{keep_fencing_off, keep_resource_defaults},
     cib::edit::{ConfigEdit, Conflict, Resolution},
+    clock,
     failure::Failure,
     ops::{
         agent_state,
@@ -12,11 +14,15 @@ use crate::{
             configuration_after, fetch_entries, fetch_entry, restore_configuration, with_nodes_of,
         },
         configuration::ConfigSession,
+        holds::{self, Author},
     },
     rpc::AdminRequest,
     show::changes::format_summary,
     terms::CrmExit,
 };
+
+const FENCING_NOTE: &str =
+    "fencing stays off, because nothing could start or stop without a device";
 
 /// What the user must know about a reversal.
 #[derive(Debug, Default)]
@@ -50,7 +56,8 @@ pub(super) fn undo(
     number: u64,
 ) -> Result<Reversal, Failure> {
     let current = session.document.configuration();
-    let merged = inverse_of(access, number)?.merge(current, Resolution::Delete);
+    let mut merged = inverse_of(access, number)?.merge(current, Resolution::Delete);
+    let fencing = keep_fencing_off(&mut merged.configuration, current).then(|| FENCING_NOTE.into());
     let reverted = agent_state::changed_keys(current, &merged.configuration);
     if merged.configuration != *current {
         restore_configuration(session, merged.configuration, &reverted);
@@ -60,10 +67,10 @@ pub(super) fn undo(
             .conflicts
             .iter()
             .filter(|it| it.edit_wins == edit_wins);
-        found.map(Conflict::to_string).collect()
+        Vec::from_iter(found.map(Conflict::to_string))
     };
     Ok(Reversal {
-        notes: texts(false),
+        notes: texts(false).into_iter().chain(fencing).collect(),
         conflicts: texts(true),
     })
 }
@@ -75,7 +82,11 @@ pub(super) fn roll_back(
     session: &mut ConfigSession,
     number: u64,
 ) -> Result<Reversal, Failure> {
-    let earlier = configuration_after(&fetch_entry(access, number)?)?;
+    let mut earlier = configuration_after(&fetch_entry(access, number)?)?;
+    let current = session.document.configuration();
+    keep_resource_defaults(&mut earlier, current);
+    let fencing = keep_fencing_off(&mut earlier, current).then(|| FENCING_NOTE.into());
+    let held = holds::keep(&mut earlier, current, Author::History, clock::wall_s());
     restore_configuration(session, earlier, &BTreeSet::new());
     let mut later = fetch_entries(access, AdminRequest::Log { last: usize::MAX })?;
     later.retain(|it| it.number > number && !it.user.is_empty());
@@ -83,7 +94,7 @@ pub(super) fn roll_back(
         || (later.iter()).any(|it| it.uid.zip(access.uid()).is_some_and(|(a, b)| a != b));
     let lost = later.iter().filter(|_| has_other_author);
     Ok(Reversal {
-        notes: Vec::new(),
+        notes: held.into_iter().chain(fencing).collect(),
         conflicts: lost
             .map(|it| format!("this takes back change {}", format_summary(it)))
             .collect(),

@@ -20,7 +20,10 @@ use crate::{
         requested_state::{RequestedState, await_confirmation, require_state},
         service::{services, services_of},
     },
-    cib::{Cib, config::options},
+    cib::{
+        Cib,
+        config::{automatic::FENCING_ENABLED, options},
+    },
     failure::Failure,
     language::{Mode, is_id, value_text},
     ops::{
@@ -224,7 +227,7 @@ pub(super) fn add_checked(
         .base
         .section("resources")
         .is_none_or(|it| !it.has_children());
-    let is_chosen = ["stonith-enabled", "fencing-enabled"]
+    let is_chosen = FENCING_ENABLED
         .iter()
         .any(|it| options::configured(&session.base, it).is_some());
     if !is_empty || is_chosen || has_shared_storage {
@@ -234,12 +237,12 @@ pub(super) fn add_checked(
     }
     add_statements(
         &mut session.document,
-        "property stonith-enabled=false",
+        "property stonith-enabled=false auto-fencing=true",
         Mode::Update,
     )?;
     Ok(vec![
             "there is no fence device, so stonith-enabled=false is set: a node that is cut off stops the service by itself \
-             before another starts it. Set it to true when you add a device"
+             before another starts it. Fencing comes on when every node has a working device"
                 .into(),
         ])
 }

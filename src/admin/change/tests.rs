@@ -432,7 +432,7 @@ fn an_earlier_configuration_gets_the_current_agent_state() {
 }
 
 #[test]
-fn dropped_maintenance_and_bans_are_reported() {
+fn a_file_keeps_the_maintenance_and_bans_that_it_omits() {
     let mut cluster = cluster();
     let safeguards = "primitive db ocf:systole:Dummy meta maintenance=true\n\
         property maintenance-mode=true\nlocation cli-ban-db-on-n2 db -inf: n2\n";
@@ -440,12 +440,15 @@ fn dropped_maintenance_and_bans_are_reported() {
     let notes = load(&mut cluster, DATABASE, LoadMode::Replace)
         .notes
         .concat();
-    for part in [
-        "maintenance-mode off",
-        "takes db out of maintenance",
-        "ban cli-ban-db-on-n2",
+    let kept = "kept these holds: maintenance-mode, maintenance of db, cli-ban-db-on-n2";
+    assert!(notes.contains(kept), "{notes}");
+    let text = crate::show::changes::text_of(&crate::cib::edit::configuration_of(cluster.0.root()));
+    for hold in [
+        "maintenance=true",
+        "maintenance-mode=true",
+        "cli-ban-db-on-n2",
     ] {
-        assert!(notes.contains(part), "{notes}");
+        assert!(text.contains(hold), "{text}");
     }
 }
 

@@ -25,6 +25,8 @@ pub struct ConfigSession {
     pub omitted: BTreeSet<String>,
     /// Whether the pending changes include a configuration that was exported or stored, not typed.
     pub has_import: bool,
+    /// Whether a loaded text is an edited copy of this configuration, so that its omissions are meant.
+    pub is_edited_copy: bool,
 }
 
 impl ConfigSession {
@@ -39,6 +41,7 @@ impl ConfigSession {
             base,
             omitted: BTreeSet::new(),
             has_import: false,
+            is_edited_copy: false,
         }
     }
 

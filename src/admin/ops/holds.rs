@@ -1,16 +1,112 @@
-//! Detects when a configuration change removes a safeguard: agent state, or a hold such as a standby, a stop or a ban.
+//! Holds: a standby, a stop, a ban or maintenance. A file that is older than a hold does not know it,
+//! so it ends one only by setting it.
 
 use std::collections::BTreeMap;
 
 use crate::{
-    cib::config::moves::Move,
+    cib::config::{automatic::keep_pairs, moves::Move},
     terms::{Role, text},
     xml::Element,
 };
 
 use super::{agent_state, object::is_resource};
 
-/// Describes each safeguard that the configuration `old` has and `new` lacks.
+/// Whether this setting of a resource, a node or the cluster is a hold.
+fn is_hold(name: &str, value: &str) -> bool {
+    match name {
+        "target-role" => matches!(Role::parse(value), Some(Role::Stopped | Role::Unpromoted)),
+        "is-managed" | "auto-two-node" => text::boolean(value) == Some(false),
+        "maintenance" | "standby" | "maintenance-mode" | "stop-all-resources" => {
+            text::is_true(Some(value))
+        }
+        _ => name == "level-limit",
+    }
+}
+
+/// Whether a configuration may end a hold by having another value for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Author {
+    /// It may, because a user has written it.
+    User,
+    /// It may not, because it is only an earlier state.
+    History,
+}
+
+/// Copies the holds of the configuration `old` into `new`. Returns a note that names them.
+pub fn keep(new: &mut Element, old: &Element, author: Author, now_s: i64) -> Option<String> {
+    let owners = nodes_and_resources(old).chain(old.child("crm_config"));
+    let has_hold = |it: &&Element| pairs(it).any(|(name, value)| is_hold(name, value));
+    let held = BTreeMap::from_iter(owners.filter(has_hold).map(|it| ((it.tag(), name(it)), it)));
+    let mut kept = Vec::new();
+    if !held.is_empty() {
+        new.child_or_new("crm_config");
+        keep_settings(new, &held, author, &mut kept);
+    }
+    for constraint in old
+        .child("constraints")
+        .into_iter()
+        .flat_map(Element::children)
+    {
+        let is_kept = |it: &Move| {
+            !it.is_expired(now_s) && nodes_and_resources(new).any(|owner| name(owner) == it.rsc)
+        };
+        let Some(held) = Move::from_constraint(constraint, now_s).filter(is_kept) else {
+            continue;
+        };
+        let constraints = new.child_or_new("constraints");
+        if constraints
+            .child_by_id(constraint.tag(), &held.id)
+            .is_none()
+        {
+            constraints.push(constraint.clone());
+            kept.push(held.id);
+        }
+    }
+    (!kept.is_empty()).then(|| {
+        format!(
+            "kept these holds: {}. End one with its own command, such as crm resource start",
+            kept.join(", ")
+        )
+    })
+}
+
+fn keep_settings(
+    parent: &mut Element,
+    held: &BTreeMap<(&str, &str), &Element>,
+    author: Author,
+    kept: &mut Vec<String>,
+) {
+    for owner in parent.children_mut() {
+        let tag = match owner.tag() {
+            "crm_config" => "cluster_property_set",
+            "node" => "instance_attributes",
+            "nodes" | "resources" => "",
+            tag if is_resource(tag) => "meta_attributes",
+            _ => continue,
+        };
+        let id = name(owner).to_owned();
+        if let Some(old) = held.get(&(owner.tag(), id.as_str())).copied() {
+            let is_overruled = |pair: &Element| {
+                pairs(old).any(|(name, value)| {
+                    is_hold(name, value)
+                        && pair.get("name") == Some(name)
+                        && pair.get("value") != Some(value)
+                })
+            };
+            for set in (owner.children_mut()).filter(|it| it.is(tag) && author == Author::History) {
+                set.retain_children(|it| !is_overruled(it));
+            }
+            let names = keep_pairs(owner, old, tag, is_hold).into_iter();
+            kept.extend(names.map(|it| match id.as_str() {
+                "" => it,
+                id => format!("{it} of {id}"),
+            }));
+        }
+        keep_settings(owner, held, author, kept);
+    }
+}
+
+/// Describes each hold, and each piece of agent state, that the configuration `old` has and `new` lacks.
 pub fn describe_lifted(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
     let state = agent_state::dropped_keys(old, new).into_iter();
     let mut removed: Vec<String> = state
@@ -132,12 +228,15 @@ fn name(owner: &Element) -> &str {
     owner.get("uname").or(owner.id()).unwrap_or_default()
 }
 
+/// Returns the names and values in the owner's own attribute sets.
+fn pairs(owner: &Element) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = owner.children().flat_map(|it| it.children_named("nvpair"));
+    pairs.filter_map(|it| it.get("name").zip(it.get("value")))
+}
+
 /// Returns the values of `name` in the owner's own attribute sets.
 fn values<'a>(owner: &'a Element, name: &'a str) -> impl Iterator<Item = &'a str> {
-    let pairs = owner.children().flat_map(Element::children);
-    pairs
-        .filter(move |it| it.get("name") == Some(name))
-        .filter_map(|it| it.get("value"))
+    pairs(owner).filter(move |it| it.0 == name).map(|it| it.1)
 }
 
 fn has_flag(owner: &Element, flag: &str, value: bool) -> bool {

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    cib::{config::members, upgrade},
+    cib::{
+        config::{automatic, members},
+        upgrade,
+    },
     clock,
     failure::Failure,
     language::{Document, Mode, Object, ObjectSection, SECTIONS, SyntaxError, secret},
@@ -14,7 +17,7 @@ use crate::{
 use super::{
     agent_state,
     configuration::{ConfigSession, add_statements, deleted_resources, parse_statements},
-    holds,
+    holds::{self, Author},
 };
 
 /// The input format.
@@ -103,7 +106,7 @@ pub fn load(
         }
     }
     keep_drain(session, &old);
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(keep_unmentioned(session, &old, mode, live));
     if !non_members.is_empty() {
         let non_members = non_members.join(", ");
         notes.push(format!(
@@ -116,13 +119,37 @@ pub fn load(
         let omitted = deleted_resources(&old, session.document.configuration());
         session.omitted.extend(omitted);
     }
-    // An update replaces whole objects, and with them their holds.
     if mode == LoadMode::Replace || live {
         let removed =
             holds::describe_lifted(&old, session.document.configuration(), clock::wall_s());
         notes.extend(removed.iter().map(|text| format!("{name} {text}")));
     }
     Ok(notes)
+}
+
+/// Keeps the holds and the automatic settings that a text does not mention, unless its author saw them.
+fn keep_unmentioned(
+    session: &mut ConfigSession,
+    old: &Element,
+    mode: LoadMode,
+    live: bool,
+) -> Option<String> {
+    if session.is_edited_copy {
+        return None;
+    }
+    let mut new = session.document.configuration().clone();
+    if live && mode == LoadMode::Replace {
+        automatic::keep_fencing_off(&mut new, old);
+        // A configuration from another cluster must place its services as it did there.
+        if !session.has_import {
+            automatic::keep_resource_defaults(&mut new, old);
+        }
+    }
+    let note = holds::keep(&mut new, old, Author::User, clock::wall_s());
+    if new != *session.document.configuration() {
+        session.document = Document::new(new);
+    }
+    note
 }
 
 fn keep_drain(session: &mut ConfigSession, old: &Element) {

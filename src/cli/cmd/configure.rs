@@ -246,6 +246,7 @@ pub(crate) fn apply_statement(shell: &mut Shell, source: &str) -> Result<(), Fai
 
 /// Deletes everything except the nodes.
 fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
+    let is_live = shell.access.live();
     let session = shell.session()?;
     let before = session.document.clone();
     let nodes = session.document.configuration().child("nodes").cloned();
@@ -255,6 +256,11 @@ fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
         .expect("an empty CIB has a configuration");
     if let Some(nodes) = nodes {
         *empty.child_or_new("nodes") = nodes;
+    }
+    let facts = crate::ops::facts::facts_of(&session.base);
+    if is_live && facts.rscs.iter().any(|it| !it.active.is_empty()) {
+        // The cluster could not stop them otherwise.
+        crate::cib::config::automatic::keep_fencing_off(&mut empty, before.configuration());
     }
     session.omitted = crate::ops::configuration::deleted_resources(before.configuration(), &empty);
     session.document = Document::new(empty);

@@ -115,6 +115,11 @@ fn add(shell: &mut Shell, args: ServiceArgs) -> Result<(), Failure> {
 fn take_back(shell: &mut Shell, name: &str, (old, new): (&Cib, &Cib)) -> Result<(), Failure> {
     remove_service(&mut *shell.access, name)?;
     edit(&mut *shell.access, |root| {
+        let resources = root.descend(&["configuration", "resources"]);
+        // Another service may rely on them by now.
+        if resources.is_some_and(Element::has_children) {
+            return Ok(());
+        }
         let options: &mut Element = root
             .child_or_new("configuration")
             .child_or_new("crm_config");

@@ -3,6 +3,7 @@
 //! change. If it fails between the two writes, the next attempt finds nothing left to undo.
 
 use super::{ClusterChange, Error, Outcome, Raft, State, UnconfirmedChange};
+use crate::cib::config::automatic::keep_fencing_off;
 use crate::cib::edit::{self, ConfigEdit, Conflict, Merged, Resolution};
 use crate::cib::{Cib, Origin};
 use crate::terms::CrmExit;
@@ -27,7 +28,10 @@ impl UnconfirmedChange {
             base: self.after.clone(),
             result: self.before.clone(),
         };
-        let mut merged = inverse.merge(&edit::configuration_of(cib.root()), Resolution::Keep);
+        let current = edit::configuration_of(cib.root());
+        let mut merged = inverse.merge(&current, Resolution::Keep);
+        // The cluster could not stop the services that this deletes, nor recover the others.
+        keep_fencing_off(&mut merged.configuration, &current);
         for conflict in merged.conflicts.iter().filter(|it| it.is_dependency()) {
             let text = format!(
                 "kept by the rollback of change {}: {}",

@@ -7,6 +7,7 @@ use std::time::Duration;
 use systole_admin::analysis::two_nodes;
 
 use super::{Service, database_migration};
+use crate::cib::config::automatic::RESOURCE_DEFAULTS;
 use crate::cib::{Cib, Command};
 use crate::outcome::{Failure, check_accepted, write_failure};
 use crate::presence::PeerState;
@@ -16,10 +17,6 @@ use crate::xml::Element;
 
 /// Interval between checks while nothing changes, which is also the delay of a retry.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// A running service stays where it is unless a preference says otherwise, and a node gets another
-/// chance after a failure.
-const RESOURCE_DEFAULTS: [(&str, &str); 2] =
-    [("resource-stickiness", "1"), ("failure-timeout", "15min")];
 
 impl Service {
     /// Makes each setting when it becomes due.

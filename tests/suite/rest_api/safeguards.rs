@@ -96,14 +96,7 @@ fn deletions_are_listed_and_refused_if_safe_or_running() {
         let deleted = notes.filter_map(|note| note.as_str()?.strip_prefix("deletes resource "));
         assert_eq!(
             Vec::from_iter(deleted),
-            [
-                "one",
-                "two",
-                "many",
-                "four",
-                "default resource-stickiness",
-                "default failure-timeout"
-            ],
+            ["one", "two", "many", "four"],
             "{answer}"
         );
     }

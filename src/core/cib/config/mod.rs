@@ -6,6 +6,8 @@
 //! Side effects: none.
 
 #[doc(hidden)]
+pub mod automatic;
+#[doc(hidden)]
 pub mod chains;
 pub mod constraint;
 pub mod daemon;

@@ -556,6 +556,14 @@ pub const OPTIONS: &[ClusterOption] = &[
          a later one; see `crm cluster status`",
     )),
     option(
+        "auto-fencing",
+        Boolean,
+        "false",
+        Systole,
+        "Whether fencing comes on by itself once every node has a fence device that has passed its \
+         test. `crm service add` sets it when it turns fencing off",
+    ),
+    option(
         "auto-two-node",
         Boolean,
         "true",
