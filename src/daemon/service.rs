@@ -3,6 +3,7 @@
 
 mod admission;
 mod agent_output;
+mod auto_fencing;
 mod automatic_settings;
 mod calls;
 pub(super) mod cleanup;

@@ -13,7 +13,7 @@ use crate::{
 
 use super::{
     dry_run::EvaluatedChange,
-    fencing::missing_fence_device_warning,
+    fencing::fencing_warning,
     objections::{Objection, Refusal, Stage, Terms, review},
     plan::{Mark, Plan, config_version},
     request::ChangeRequest,
@@ -119,9 +119,7 @@ pub fn commit(
             {
                 release_undone(access, *number);
             }
-            let warning = access
-                .live()
-                .then(|| missing_fence_device_warning(old, new));
+            let warning = access.live().then(|| fencing_warning(old, new));
             notes.extend(warning.flatten().map(str::to_owned));
             return Ok(CommitOutcome {
                 changed,

@@ -2,7 +2,12 @@
 //! device.
 
 use crate::{
-    cib::{Cib, status::node_state::NodeState},
+    cib::{
+        Cib,
+        config::{automatic::AUTO_FENCING, options},
+        status::node_state::NodeState,
+    },
+    clock,
     ops::facts::facts_of,
     policy::{
         NodeIdx,
@@ -58,8 +63,26 @@ pub(super) fn why_unfenceable(cib: &Cib, name: &str) -> Option<String> {
     Some(format!("{name} can't be fenced: {why}"))
 }
 
+/// Returns a warning if a change adds what fencing keeps from starting, or a device that is not used.
+pub(super) fn fencing_warning(old: &Element, new: &Element) -> Option<&'static str> {
+    let devices = |root: &Element| {
+        let all = root.descend(&["configuration", "resources"]).into_iter();
+        (all.flat_map(Element::descendants))
+            .filter(|it| it.get("class") == Some("stonith"))
+            .count()
+    };
+    let is_unused = || {
+        let cib = Cib::new(new.clone());
+        !clock::effective_options(&cib).fencing_enabled() && !options::boolean(&cib, AUTO_FENCING)
+    };
+    missing_fence_device_warning(old, new).or_else(|| {
+        (devices(new) > devices(old) && is_unused())
+            .then_some("fencing is off, so no device is used until you set stonith-enabled=true")
+    })
+}
+
 /// Returns a warning if newly added resources cannot start because no fence device is configured.
-pub fn missing_fence_device_warning(old: &Element, new: &Element) -> Option<&'static str> {
+pub(super) fn missing_fence_device_warning(old: &Element, new: &Element) -> Option<&'static str> {
     let count_resources = |root: &Element| {
         let all = root.descendants().filter(|it| it.tag() == "primitive");
         all.filter(|it| it.get("class") != Some("stonith")).count()

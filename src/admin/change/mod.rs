@@ -29,10 +29,7 @@ pub use commit::{
 pub use copy::InMemoryCib;
 pub use dry_run::{judge_findings, rebase};
 pub use failover_time::describe_failover;
-pub use fencing::{
-    is_two_node_mode, manual_confirmation_warning, missing_fence_device_warning,
-    why_confirmation_unneeded,
-};
+pub use fencing::{is_two_node_mode, manual_confirmation_warning, why_confirmation_unneeded};
 pub use obstacles::why_move_fails;
 pub use plan::{
     GuardRail, Interrupted, Mark, Plan, config_version, forecast_steps, plan, query_quorum,

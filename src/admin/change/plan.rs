@@ -22,7 +22,7 @@ use crate::{
 
 use super::{
     dry_run::EvaluatedChange,
-    fencing::{is_two_node_mode, missing_fence_device_warning},
+    fencing::{fencing_warning, is_two_node_mode},
     objections::{Objection, ObjectionKind, Stage, Terms, review},
     obstacles::why_ineffective,
     request::{ChangeRequest, NodeOperation},
@@ -204,12 +204,9 @@ impl Plan {
         };
         let digest = digest(&predicted, old, identifying, &evaluated.conflicts);
         let conflicts = (evaluated.conflicts.iter()).map(|it| GuardRail::new("conflict", it));
-        let fencing_warning = (access
-            .live()
-            .then(|| missing_fence_device_warning(old, new))
-            .flatten())
-        .map(str::to_owned);
-        let notes = evaluated.notes.iter().cloned().chain(fencing_warning);
+        let warning =
+            (access.live().then(|| fencing_warning(old, new)).flatten()).map(str::to_owned);
+        let notes = evaluated.notes.iter().cloned().chain(warning);
         Ok(Self {
             mark: Mark {
                 version: config_version(&evaluated.old),

@@ -17,6 +17,7 @@ use super::device_tests;
 use super::prerequisites;
 use super::sandbox::{self, Sandbox};
 use crate::cib::Cib;
+use crate::cib::config::{automatic, options};
 use crate::executor::agent::{AgentEnvironment, metadata};
 use crate::executor::{Invocation, driver};
 use crate::fencer::Device;
@@ -126,6 +127,7 @@ impl Inspection {
         let is_change = matches!(self.scope, Scope::Change { .. });
         let devices_of = |cib: &Cib| match is_change
             || clock::effective_options(cib).fencing_enabled()
+            || options::boolean(cib, automatic::AUTO_FENCING)
         {
             true => FencingCoverage::new(cib, &input, self.online.iter().cloned()).tests_for(me),
             false => Vec::new(),

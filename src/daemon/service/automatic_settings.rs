@@ -21,6 +21,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 impl Service {
     /// Makes each setting when it becomes due.
     pub(crate) async fn run_automatic_settings(self: Arc<Self>) {
+        // A test of the fence devices may take minutes.
+        tokio::join!(self.run_quick_settings(), self.run_auto_fencing());
+    }
+
+    async fn run_quick_settings(&self) {
         let (mut states, mut leadership) = (self.raft.watch(), self.raft.leadership().clone());
         let mut rejected: Option<Cib> = None;
         loop {

@@ -11,7 +11,7 @@ use crate::{
         quorum::VoterAvailability,
         validate,
     },
-    cib::config::moves::Move,
+    cib::config::{automatic::AUTO_FENCING, moves::Move},
     policy::{
         DateVerdict, evaluate_date,
         facts::{NodeKind, ResourceKind, options::QuorumPolicy},
@@ -46,6 +46,38 @@ pub(super) fn cluster_node_names(input: &DoctorInput<'_>) -> Vec<String> {
         .collect()
 }
 
+/// Returns what keeps fencing off, and the command that changes it.
+fn describe_disabled_fencing(input: &DoctorInput<'_>) -> (String, &'static str) {
+    let devices = show::fence_devices(input.facts);
+    let is_automatic = crate::cib::config::options::boolean(input.cib, AUTO_FENCING);
+    if !is_automatic || devices.is_empty() {
+        let command = match is_automatic {
+            true => "crm configure primitive fence1 stonith:AGENT params ...",
+            false => {
+                "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true"
+            }
+        };
+        return ("fencing is disabled".into(), command);
+    }
+    let mut unlisted = cluster_node_names(input);
+    unlisted.retain(|node| !devices.iter().any(|it| it.may_fence(node)));
+    match unlisted.is_empty() {
+        true => (
+            "fencing is disabled until every node is online, no stop has failed, and the devices \
+             have passed their tests"
+                .into(),
+            "crm status",
+        ),
+        false => (
+            format!(
+                "fencing is disabled until a device lists {}",
+                unlisted.join(", ")
+            ),
+            "crm configure edit DEVICE      (params pcmk_host_list)",
+        ),
+    }
+}
+
 fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
     let options = &input.facts.options;
     let mut found = Vec::new();
@@ -53,17 +85,18 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
     let protections = show::protections(input.cib, input.facts);
     let by_watchdogs = protections.iter().all(|it| it.by == "watchdog");
     if is_multi_node && !options.fencing_enabled && !by_watchdogs {
+        let (what, command) = describe_disabled_fencing(input);
         found.push(Finding {
             severity: Severity::Warning,
             kind: "no-fencing",
             object: "stonith-enabled".into(),
-            what: "fencing is disabled".into(),
+            what,
             why: match input.cluster.is_some_and(|it| it.more["two_node"]["on"] == true) {
                 true => "In two-node mode, a failover then waits for `crm cluster confirm-off`.",
                 false => "A hung node cannot be proven dead: recovery waits for its run lease to \
                           expire, and shared data is not protected.",
             },
-            command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
+            command: command.into(),
         });
         found.extend(check_unkillable_resources(input));
     } else if is_multi_node && !input.facts.fence_device_known {
