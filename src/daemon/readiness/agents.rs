@@ -149,6 +149,8 @@ impl Inspection {
             *root.child_or_new("configuration") = configuration.clone();
             cib = Cib::new(root);
             let old = std::mem::replace(&mut resources, resources_of(&cib));
+            // Of two resources for one unit, the later is at fault, and a merge may put the new one first.
+            resources.sort_by_key(|it| !old.iter().any(|old| old.id == it.id));
             let known =
                 std::mem::replace(&mut mistakes, super::mistakes::find_duplicates(&resources));
             mistakes.retain(|it| !known.contains(it));

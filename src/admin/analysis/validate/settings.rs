@@ -6,7 +6,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use systole_host::health_check::{self, HealthCheck};
-use systole_protocol::executor::TOLERATED_FAILURES_PARAMETER;
+use systole_protocol::executor::{TOLERATED_FAILURES_PARAMETER, agent::systemd::unit_name};
 
 use super::unique::read_primitives;
 use crate::{
@@ -219,14 +219,31 @@ fn is_valid(kind: Kind, value: &str) -> bool {
         }
 }
 
-/// Finds parameters that no process can receive, and addresses with two owners.
+/// Finds parameters that no process can receive, and addresses and units with two owners.
 fn check_parameters(configuration: &Element, resources: &Element, found: &mut Vec<InvalidSetting>) {
     let mut owners: BTreeMap<_, Vec<(&str, Option<&str>)>> = BTreeMap::new();
+    let cloned = resources
+        .children_named("clone")
+        .flat_map(Element::descendants);
+    let (cloned, mut units) = (
+        BTreeSet::from_iter(cloned.filter_map(Element::id)),
+        BTreeMap::new(),
+    );
     for primitive in read_primitives(configuration, resources) {
         let (id, parameters) = (
             primitive.element.id().unwrap_or_default(),
             primitive.parameters,
         );
+        let is_unit = ["systemd", "service"].contains(&primitive.agent.class.as_str());
+        // Clones may divide the nodes between them.
+        let unit = (is_unit && !cloned.contains(id)).then(|| unit_name(&primitive.agent.kind));
+        if let Some((unit, other)) = unit.and_then(|it| Some((it.clone(), units.insert(it, id)?))) {
+            found.push(InvalidSetting {
+                is_in_schema: false,
+                problem: format!("{} and {} both manage {unit}", id.min(other), id.max(other)),
+                remedy: "it could run on two nodes at once; delete one of them".to_owned(),
+            });
+        }
         if primitive.agent.class != "ocf" {
             continue;
         }
