@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use systole_host::vip::RoutingDaemon;
-use systole_protocol::executor::agent::systemd::unit_gate::SYSTEM_UNITS;
+use systole_protocol::executor::agent::systemd::{is_valid_name, unit_gate::SYSTEM_UNITS};
 use systole_protocol::readiness::{FaultKind, ReadinessRequest};
 
 use super::fencing::missing_fence_device_warning;
@@ -100,11 +100,11 @@ impl NewService {
     pub fn statements(&self) -> Result<String, Failure> {
         let name = check_name(&self.name)?;
         if self.units.is_empty() && (self.ips.is_empty() || self.check.is_some()) {
-            return Err(mistake("the service has no unit".into()).with_hint("name one with --unit"));
+            return Err(mistake("the service has no unit".into()).with_hint("name at least one"));
         }
         if self.bgp.is_some() && self.ips.is_empty() {
             return Err(
-                mistake("there is no address to announce".into()).with_hint("name one with --ip")
+                mistake("there is no address to announce".into()).with_hint("name at least one")
             );
         }
         let mut members = Vec::from_iter(self.file_system()?);
@@ -293,9 +293,8 @@ fn resolve_alias(kind: &str) -> Option<String> {
 }
 
 fn unit(name: &str, check: Option<&str>) -> Result<String, Failure> {
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_.@-".contains(c);
     let kind = name.strip_suffix(".service").unwrap_or(name);
-    if kind.is_empty() || !kind.chars().all(is_allowed) {
+    if !is_valid_name(kind) {
         return Err(mistake(format!("{name:?} is not the name of a unit"))
             .with_hint("write it as nginx.service"));
     }
@@ -327,8 +326,9 @@ pub(super) fn require_ready_nodes(
     );
     if !faults.is_empty() {
         let text = format!("nothing was changed: {}", faults.join("; "));
-        return Err(Failure::new(CrmExit::CONFIG, text)
-            .with_hint("correct that on each node, or use --force"));
+        return Err(Failure::new(CrmExit::CONFIG, text).with_hint(
+            "correct that on each node; the shell and the API can also force the change",
+        ));
     }
     let facts = facts_of(&Cib::new(old.clone()));
     let offline = facts.nodes.iter().filter(|it| !it.online && access.live());

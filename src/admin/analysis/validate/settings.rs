@@ -39,6 +39,8 @@ pub struct InvalidSetting {
     pub remedy: String,
     /// Whether the schema check also warns of it.
     pub(crate) is_in_schema: bool,
+    /// Whether it may be a name of the user's own, which only the clients refuse.
+    pub is_guess: bool,
 }
 
 impl fmt::Display for InvalidSetting {
@@ -125,6 +127,7 @@ fn check_pair(
             };
             return (!is_valid(kind, value)).then(|| InvalidSetting {
                 is_in_schema: false,
+                is_guess: false,
                 problem: format!("the cluster option {name} can't be {value:?}"),
                 remedy: format!("expected {}", kind.describe()),
             });
@@ -135,6 +138,7 @@ fn check_pair(
         ("op", "instance_attributes") if name == health_check::PARAMETER => {
             return Some(InvalidSetting {
                 is_in_schema: false,
+                is_guess: false,
                 problem: format!("{object}: invalid {name}"),
                 remedy: value.parse::<HealthCheck>().err()?,
             });
@@ -151,6 +155,10 @@ fn check_pair(
                 known,
                 &format!("{object}: there is no meta attribute"),
             );
+            let typo = typo.map(|it| InvalidSetting {
+                is_guess: true,
+                ..it
+            });
             return typo.or_else(|| check(meta_attribute_kind(name), object, name, value));
         }
         (_, "instance_attributes") if owner.get("class") == Some("stonith") => {
@@ -174,6 +182,7 @@ fn misspelling<'a>(
     let meant = closest_match(name, similar).filter(|it| *it != name)?;
     Some(InvalidSetting {
         is_in_schema: true,
+        is_guess: false,
         problem: format!("{problem} {name:?}"),
         remedy: format!("did you mean {meant:?}?"),
     })
@@ -202,6 +211,7 @@ fn check(kind: Option<Kind>, object: &str, name: &str, value: &str) -> Option<In
     let kind = kind.filter(|kind| !is_valid(*kind, value))?;
     Some(InvalidSetting {
         is_in_schema: false,
+        is_guess: false,
         problem: format!("{object}: {name} can't be {value:?}"),
         remedy: format!("expected {}", kind.describe()),
     })
@@ -240,6 +250,7 @@ fn check_parameters(configuration: &Element, resources: &Element, found: &mut Ve
         if let Some((unit, other)) = unit.and_then(|it| Some((it.clone(), units.insert(it, id)?))) {
             found.push(InvalidSetting {
                 is_in_schema: false,
+                is_guess: false,
                 problem: format!("{} and {} both manage {unit}", id.min(other), id.max(other)),
                 remedy: "it could run on two nodes at once; delete one of them".to_owned(),
             });
@@ -255,6 +266,7 @@ fn check_parameters(configuration: &Element, resources: &Element, found: &mut Ve
         {
             found.push(InvalidSetting {
                 is_in_schema: false,
+                is_guess: false,
                 problem: format!("{id}: the parameter {name} is too large for an agent"),
                 remedy:
                     "the limits are 128 KiB for one and 1 MiB for all; put the content in a file"
@@ -273,6 +285,7 @@ fn check_parameters(configuration: &Element, resources: &Element, found: &mut Ve
             let (first, second) = (id.min(other), id.max(other));
             found.push(InvalidSetting {
                 is_in_schema: false,
+                is_guess: false,
                 problem: format!("{first} and {second} both have the address {address}"),
                 remedy: "two nodes could hold it at once; change or delete one of them".to_owned(),
             });

@@ -19,7 +19,8 @@ pub(super) fn check(state: &State, command: &Command) -> Result<(), Failure> {
     let Some((old, new)) = state.cib.configuration().zip(after) else {
         return Ok(());
     };
-    let invalid = new_invalid_settings(old, new);
+    let mut invalid = new_invalid_settings(old, new);
+    invalid.retain(|it| !it.is_guess);
     let is_rollback = || {
         let mut earlier = state
             .history
