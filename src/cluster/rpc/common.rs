@@ -92,18 +92,15 @@ impl CommonAdminHandler {
                 self.set_origin(caller, &mut command);
                 let within_s = *within_s;
                 let change = ClusterChange::Try { command, within_s };
-                self.raft
-                    .write(ClientWrite::cluster(*client, *seq, change))
+                self.write(grant, ClientWrite::cluster(*client, *seq, change))
                     .await
-                    .map(AdminResponse::Written)
-                    .map_err(Error::from)
             }
             AdminRequest::EndTrial {
                 keep,
                 comment,
                 number,
             } => {
-                self.resolve_unconfirmed(caller, *keep, comment, *number)
+                self.resolve_unconfirmed((caller, grant), *keep, comment, *number)
                     .await
             }
             AdminRequest::Status => Ok(AdminResponse::Status(Box::new(self.status()))),
@@ -191,7 +188,12 @@ impl CommonAdminHandler {
     /// Writes to the CIB. A write by an ACL-restricted user reaches the log only if it changes
     /// something.
     async fn write(&self, grant: AccessGrant, write: ClientWrite) -> Result<AdminResponse, Error> {
-        if let (AccessGrant::Acl, WriteBody::Cib(command)) = (grant, &write.body) {
+        let command = match &write.body {
+            WriteBody::Cib(command) => Some(&**command),
+            WriteBody::Cluster(ClusterChange::Try { command, .. }) => Some(&**command),
+            _ => None,
+        };
+        if let Some(command) = command.filter(|_| grant == AccessGrant::Acl) {
             // Use a linearizable read: the local copy may lack the user's latest change.
             let state = self.state(false).await?;
             let outcome = match cib::is_change(&state.cib, command) {
@@ -309,7 +311,7 @@ impl CommonAdminHandler {
     /// Confirms or rolls back the unconfirmed change.
     async fn resolve_unconfirmed(
         &self,
-        caller: &Caller,
+        (caller, grant): (&Caller, AccessGrant),
         keep: bool,
         comment: &str,
         named: Option<u64>,
@@ -329,6 +331,15 @@ impl CommonAdminHandler {
             ..cib::Origin::default()
         };
         caller.set_origin(&mut origin, &state.cib);
+        if grant == AccessGrant::Acl && trial.user != origin.user {
+            return Err(Error::Refused {
+                exit: CrmExit::INSUFFICIENT_PRIV,
+                message: format!(
+                    "permission denied: only root may end a change of {}",
+                    trial.user
+                ),
+            });
+        }
         // A caller that comes too late for its own change may find the next user's.
         if named.is_none() && trial.user != origin.user {
             return Err(Error::Refused {

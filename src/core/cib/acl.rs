@@ -10,6 +10,8 @@ use crate::xml::{Element, Node, XPath, xpath::literal};
 /// A user's permissions under one CIB. Empty if no ACL applies to the user.
 #[derive(Debug)]
 pub struct Acl {
+    /// Whether a daemon has identified the user.
+    is_live: bool,
     user: String,
     permissions: Vec<(PermissionKind, XPath)>,
 }
@@ -56,6 +58,7 @@ impl Acl {
         Some(Self {
             user: user.into(),
             permissions,
+            is_live: origin.uid.is_some(),
         })
     }
 
@@ -69,8 +72,16 @@ impl Acl {
     /// Returns the document without the parts that the user may not read. // rules/cluster §6.4
     pub fn redact(&self, root: &Element) -> Result<Element, Error> {
         let marked = self.marks(root);
-        redacted(root, &mut Vec::new(), &marked, false)
-            .ok_or_else(|| self.denied_error("read anything".into()))
+        let mut visible = redacted(root, &mut Vec::new(), &marked, false)
+            .ok_or_else(|| self.denied_error("read anything".into()))?;
+        // A write without this condition could undo a concurrent one.
+        for name in ["admin_epoch", "epoch"]
+            .into_iter()
+            .filter(|_| self.is_live)
+        {
+            root.get(name).inspect(|it| visible.set(name, it));
+        }
+        Ok(visible)
     }
 
     /// Whether the user may read every version of the CIB in full, including earlier and later

@@ -113,6 +113,15 @@ pub fn authorise(
         RequiredPermission::Role if has_role(caller, cib) => Ok(AccessGrant::Acl),
         RequiredPermission::ReadAll if permits(Acl::reads_all) => Ok(AccessGrant::Acl),
         RequiredPermission::WriteStatus if permits(Acl::writes_status) => Ok(AccessGrant::Acl),
+        RequiredPermission::Rollback
+            if permits(Acl::reads_all) && permits(|acl, root| !acl.writable(root).is_empty()) =>
+        {
+            Ok(AccessGrant::Acl)
+        }
+        RequiredPermission::Rollback => deny(
+            "an automatic rollback needs a role that may read everything and write something",
+            String::new(),
+        ),
         RequiredPermission::Role => {
             let target = format!("`acl_target id=\"{}\"`", caller.user);
             let hint = format!(", or grant it a role with {target}");
@@ -165,6 +174,8 @@ enum RequiredPermission {
     ReadAll,
     /// Permission to write the entire status section.
     WriteStatus,
+    /// Permission to read everything, and to write something.
+    Rollback,
     /// No ACL suffices.
     Administrator,
 }
@@ -186,9 +197,8 @@ impl RequiredPermission {
             AdminRequest::Call(name, _) if name == INPUTS => Self::ReadAll,
             AdminRequest::Cleanup { .. } => Self::WriteStatus,
             AdminRequest::Call(name, _) if name == attributes::NAME => Self::WriteStatus,
-            AdminRequest::Try { .. }
-            | AdminRequest::EndTrial { .. }
-            | AdminRequest::Token { .. }
+            AdminRequest::Try { .. } | AdminRequest::EndTrial { .. } => Self::Rollback,
+            AdminRequest::Token { .. }
             | AdminRequest::Remove { .. }
             | AdminRequest::SetRole { .. }
             | AdminRequest::SetAddresses { .. }
