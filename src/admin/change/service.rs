@@ -134,7 +134,7 @@ impl NewService {
             }
             _ => {
                 return Err(mistake(
-                    "a file system needs --device, --directory and --fstype".into(),
+                    "a file system needs a device, a directory and a type".into(),
                 ));
             }
         };

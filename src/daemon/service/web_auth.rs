@@ -21,8 +21,8 @@ use crate::process::nss;
 use crate::rpc::{
     AccessGrant, AccessTokenClaims, ApiTokenInfo, AuthenticatedClient, BearerSecret, Caller, Error,
     LoginCodeStore, Paths, PeerCall, PeerRequest, PeerResponse, RedeemLoginCode, RedeemResult,
-    Scope, SecretRequest, TokenLedger, TokenRegistry, TokenSigner, WebAuthRequest, WebAuthResponse,
-    WebCa, WebCertificate, WebSettings, load_custom_certificate,
+    Scope, SecretRequest, TokenLedger, TokenRegistry, TokenSigner, UNMAPPED_UID, WebAuthRequest,
+    WebAuthResponse, WebCa, WebCertificate, WebSettings, load_custom_certificate,
 };
 use crate::secrets;
 use crate::terms::{CrmExit, NodeId};
@@ -555,22 +555,32 @@ fn is_host_name(name: &str) -> bool {
         .all(|it| it.is_ascii_alphanumeric() || b".-_".contains(&it))
 }
 
-/// Limits the caller of a verified API token, which lasts for months, to what its account still has.
-/// May block on a directory server.
+/// Limits the caller of a verified token to what its account still has. A session ends with any of its
+/// groups. May block on a directory server.
 pub(super) fn limit_to_account(
     token: &str,
     mut caller: Caller,
     admin_group: &str,
 ) -> Result<Caller, String> {
-    let is_api_token = AccessTokenClaims::unverified_name(&BearerSecret(token.into())).is_some();
-    if is_api_token && caller.uid != 0 && !caller.own {
-        let user = &caller.user;
-        let account = nss::User::find(user)
-            .ok_or_else(|| format!("the token's user `{user}` does not exist on this node"))?;
-        let groups = account.groups();
-        caller.groups.retain(|it| groups.contains(it));
-        caller.admin = caller.groups.iter().any(|it| it == admin_group);
+    if caller.uid == 0 || caller.own || caller.uid == UNMAPPED_UID && caller.groups.is_empty() {
+        return Ok(caller);
     }
+    let user = &caller.user;
+    let account = nss::User::find(user)
+        .ok_or_else(|| format!("the token's user `{user}` does not exist on this node"))?;
+    let groups = account.groups();
+    let is_session = AccessTokenClaims::unverified_name(&BearerSecret(token.into())).is_none();
+    if let Some(left) = caller
+        .groups
+        .iter()
+        .find(|it| is_session && !groups.contains(it))
+    {
+        return Err(format!(
+            "`{user}` is not in the group `{left}` on this node"
+        ));
+    }
+    caller.groups.retain(|it| groups.contains(it));
+    caller.admin = caller.groups.iter().any(|it| it == admin_group);
     Ok(caller)
 }
 
@@ -616,5 +626,23 @@ mod tests {
                 .contains("does not exist")
         );
         assert!(!limited("nobody").unwrap().admin);
+    }
+
+    #[test]
+    fn session_ends_with_its_account_and_its_groups() {
+        let lasts = |user: &str, groups: &[&str]| {
+            let caller = Caller {
+                uid: 1_000,
+                user: user.into(),
+                groups: groups.iter().map(|it| (*it).to_owned()).collect(),
+                admin: true,
+                own: false,
+            };
+            let token =
+                TokenSigner::new("key").sign(&AccessTokenClaims::session(&caller, wall_ms()));
+            limit_to_account(&token.unwrap().0, caller, "haclient").is_ok()
+        };
+        assert!(lasts("nobody", &[]) && !lasts("nobody", &["haclient"]));
+        assert!(!lasts("deleted-user", &[]));
     }
 }

@@ -67,8 +67,8 @@ pub use web_auth::{
     load_custom_certificate, matches_host, names_in,
 };
 pub use web_auth::{
-    HandoverTicket, ProxySettings, WEB_SESSION_CALL, WebSessionRequest, WebSessionResponse,
-    proxy_user,
+    HandoverTicket, ProxySettings, UNMAPPED_UID, WEB_SESSION_CALL, WebSessionRequest,
+    WebSessionResponse, proxy_user,
 };
 
 use crate::terms::{CrmExit, NodeId};

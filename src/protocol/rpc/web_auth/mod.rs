@@ -26,7 +26,7 @@ pub use handover::HandoverTicket;
 pub use login_codes::LoginCodeStore;
 pub use session_call::{WEB_SESSION_CALL, WebSessionRequest, WebSessionResponse};
 pub use token_registry::{ApiTokenInfo, OWNER, TokenLedger, TokenRegistry};
-pub use trusted_proxy::{ProxySettings, proxy_user};
+pub use trusted_proxy::{ProxySettings, UNMAPPED_UID, proxy_user};
 pub use web_tls::{
     LinkedCluster, WEB_PORT, WebCa, WebCertificate, WebSettings, load_custom_certificate,
     matches_host, names_in,

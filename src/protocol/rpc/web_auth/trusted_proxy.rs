@@ -17,7 +17,8 @@ const MIN_SECRET_LENGTH: usize = 32;
 /// Maximum length of a user name.
 const MAX_USER_LENGTH: usize = 256;
 /// The UID recorded for a user without an account on this node: that of `nobody`.
-const UNMAPPED_UID: u32 = 65_534;
+#[doc(hidden)]
+pub const UNMAPPED_UID: u32 = 65_534;
 
 /// The table `[web-proxy]` of the settings file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
