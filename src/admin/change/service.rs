@@ -25,7 +25,7 @@ use crate::{
         config::{automatic::FENCING_ENABLED, options},
     },
     failure::Failure,
-    language::{Mode, is_id, value_text},
+    language::{Mode, SecretMasker, is_id, value_text},
     ops::{
         configuration::{ConfigSession, add_statements},
         facts::facts_of,
@@ -91,8 +91,17 @@ impl NewService {
                 .iter()
                 .filter_map(|(name, it)| Some((*name, it.as_ref()?))),
         );
-        let options =
-            String::from_iter(options.map(|(name, it)| format!(" --{name} {}", value_text(it))));
+        let options = String::from_iter(options.map(|(name, it)| {
+            let parameter = if name == "check" {
+                "health-check"
+            } else {
+                name
+            };
+            format!(
+                " --{name} {}",
+                value_text(SecretMasker::default().shown(parameter, it))
+            )
+        }));
         format!("crm service add {}{options}", self.name)
     }
 

@@ -18,6 +18,9 @@ pub const MASK: &str = "******";
 /// The text that a diff prints instead of a changed secret.
 pub const CHANGED_MASK: &str = "******(changed)";
 
+/// The parameter of a monitor whose value may be a command line.
+const CHECK_PARAMETER: &str = "health-check";
+
 /// Name fragments whose values are always secret.
 const SECRET_NAME_PATTERN: &str = "passw|secret|token|community|auth_pass|passphrase$|(?:admin|db|login|root|test|user)_pass$|(?:api|access)[_-]?key$|authorization$|webhook_header$|hexadecimal[_-]kg$|(?:^|[_-])psk$";
 
@@ -59,6 +62,7 @@ pub struct SecretMasker {
     agents: BTreeSet<AgentName>,
     /// Returns the private names of another agent.
     lookup: Option<fn(&AgentName) -> Vec<String>>,
+    hides_all_arguments: bool,
 }
 
 fn agent_of(resource: &Element) -> Option<AgentName> {
@@ -162,7 +166,31 @@ impl SecretMasker {
     pub fn hides(&self, name: &str, value: &str) -> bool {
         !value.is_empty()
             && !value.starts_with("lrm://")
-            && (self.is_secret(name) || embedded_secrets(value).next().is_some())
+            && (self.is_secret(name)
+                || embedded_secrets(value).next().is_some()
+                || name == CHECK_PARAMETER && self.hides_arguments_of(value))
+    }
+
+    /// Programs take a password with any short option: `mysqladmin -p`, `redis-cli -a`, `curl -u`.
+    fn hides_arguments_of(&self, check: &str) -> bool {
+        let mut arguments = check.split_whitespace().skip(1);
+        let may_be_password = |it: &str| {
+            ["-p", "-P", "-a", "-w"]
+                .iter()
+                .any(|option| it.starts_with(option))
+        };
+        let has_login = check.contains(" -u") && check.contains(':');
+        has_login || arguments.any(|it| self.hides_all_arguments || may_be_password(it))
+    }
+
+    /// Also masks every health check that has arguments, for a client that may only read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_reader(self, is_read_only: bool) -> Self {
+        Self {
+            hides_all_arguments: is_read_only,
+            ..self
+        }
     }
 
     /// Whether this element's value is masked. The URL of a webhook is its credential.

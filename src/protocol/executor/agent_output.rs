@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::language::secret::{SecretMasker, mask_values};
+use crate::language::secret::{MASK, SecretMasker, embedded_secrets, mask_values};
 use crate::process::{CapturedOutput, ProcessExit, ProcessOutput};
 
 /// Name of the query used by nodes and tools. It takes a list of resources and returns a list of
@@ -72,12 +72,21 @@ fn mask_secrets(stream: &CapturedOutput, secrets: &[String]) -> String {
     mask_values(&stream.text(), secrets)
 }
 
+fn mask_for_log(stream: &CapturedOutput, secrets: &[String]) -> String {
+    let mut text = mask_values(&stream.text(), secrets);
+    // A service logs secrets that the cluster does not know, as in its database's URL.
+    for range in Vec::from_iter(embedded_secrets(&text)).into_iter().rev() {
+        text.replace_range(range, MASK);
+    }
+    text
+}
+
 /// Returns the last lines of a process's output: standard output first, then standard error.
 /// Terminal control sequences are removed, and the given secrets are masked.
 pub(super) fn last_output_lines(output: &ProcessOutput, secrets: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for stream in [&output.stdout, &output.stderr] {
-        let text = mask_secrets(stream, secrets);
+        let text = mask_for_log(stream, secrets);
         lines.extend(
             text.lines()
                 .map(sanitize_line)

@@ -135,7 +135,7 @@ impl Access for SnapshotAccess {
     }
 
     fn secrets(&mut self) -> Result<SecretMasker, Failure> {
-        Ok(masker_for(self.unrestricted_cib.root()))
+        Ok(masker_for(self.unrestricted_cib.root()).for_reader(self.is_read_only()))
     }
 
     fn deciding(&mut self) -> Result<Cib, Failure> {

@@ -45,7 +45,10 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
     let parts = facts.leaves(found).into_iter();
     let parts: Vec<&str> = parts.map(|part| facts.rscs[part].xml_id.as_str()).collect();
     let explanation = explain_resource(&explain_context, found, None);
-    let agent_output = fetch_failure_output(&mut context.access, &explain_context, found);
+    let agent_output = match context.user_access().is_read_only() {
+        true => Vec::new(),
+        false => fetch_failure_output(&mut context.access, &explain_context, found),
+    };
     let events = load_events(&mut context.access)?;
     let row = context.dashboard.find_row(id).cloned();
     let row = row.as_ref();

@@ -106,7 +106,7 @@ impl PageContext {
 
     /// Returns the masker for this cluster's secrets.
     pub(super) fn secrets(&self) -> SecretMasker {
-        masker_for(self.cib().root())
+        masker_for(self.cib().root()).for_reader(self.user_access().is_read_only())
     }
 
     /// Returns this node's name.

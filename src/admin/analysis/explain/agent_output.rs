@@ -76,7 +76,7 @@ pub fn fetch_failure_output(
     let failed = Vec::from_iter(failed.map(|op| (&*op.key, facts.nodes[op.node].name.as_str())));
     // Another attempt clears the failures.
     let is_open = open_problem(context, top).is_some_and(|it| it.failures > 0);
-    if failed.is_empty() && !is_open || !access.live() {
+    if failed.is_empty() && !is_open || !access.live() || access.is_read_only() {
         return Vec::new();
     }
     let ids = inside

@@ -118,6 +118,9 @@ pub(super) fn load_values(
         };
         field.current = found.pair.get("value").unwrap_or_default().to_owned();
         field.is_advanced = false;
+        if masker.hides(name, &field.current) {
+            (field.is_secret, field.value_type) = (true, ValueType::Text);
+        }
         if field.current.starts_with(SECRET_REFERENCE) {
             (field.lock, field.is_secret) = (Some(Lock::StoredSecret), true);
         } else if found.is_shared {

@@ -64,7 +64,9 @@ impl Scope {
     fn required_for_call(call: &AdminCall) -> Option<Self> {
         match call {
             AdminCall::Metrics(()) => Some(Self::Metrics),
-            AdminCall::Checkup(_) | AdminCall::Said(_) | AdminCall::Inputs(_) => Some(Self::Read),
+            AdminCall::Checkup(_) | AdminCall::Inputs(_) => Some(Self::Read),
+            // No mask knows every secret that a service may log.
+            AdminCall::Said(_) => Some(Self::Write),
             AdminCall::Attributes(attributes::Request::Query { .. }) => Some(Self::Read),
             AdminCall::Attributes(_) => Some(Self::Write),
             AdminCall::Fencer(request) => Some(match request {
