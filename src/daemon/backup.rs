@@ -25,7 +25,7 @@ use crate::outcome::{Failure, admin_failure, rpc_failure, run_and_report, warn};
 use crate::process::secrets::Secret;
 use crate::raft::{HistoryEntry, State, Store};
 use crate::rpc::{self, AdminRequest, AdminResponse, NodeConfig, Paths};
-use crate::secrets::referenced_secrets;
+use crate::secrets::{has_owner, referenced_secrets};
 use crate::terms::CrmExit;
 use crate::xml::write::compact;
 
@@ -75,6 +75,10 @@ pub fn backup(args: &BackupArgs) -> ExitCode {
             false => from_store(&paths, &scratch.0)?,
         };
         archive.secrets = read_secrets(&paths)?;
+        if let Ok(cib) = crate::xml::parse(&archive.cib, &crate::xml::Limits::STORED) {
+            let configuration = crate::cib::edit::configuration_of(&cib);
+            (archive.secrets).retain(|it| has_owner(&configuration, &it.rsc));
+        }
         if let Some(missing) = missing_secrets(&archive)? {
             let text = format!("these secrets are missing or corrupt on this node: {missing}");
             if !args.allow_missing_secrets {

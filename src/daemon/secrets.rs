@@ -2,7 +2,7 @@
 //! periodically checks that it has the secrets that the configuration references, and fetches those
 //! it missed while offline.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,13 +11,15 @@ use tokio::sync::Mutex;
 use super::service::Service;
 use crate::cib::Cib;
 use crate::clock::wall_ms;
+use crate::coordinator::ownership;
 use crate::process::secrets::{self, Secret};
-use crate::raft::Raft;
+use crate::raft::{Raft, State};
 use crate::rpc::{
     OWNER, PeerCall, PeerRequest, PeerResponse, Peers, SecretRequest, SecretResponse,
     SecretVersionInfo, TokenRegistry,
 };
 use crate::terms::NodeId;
+use crate::xml::Element;
 
 /// Timeout for a request to a member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,6 +27,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of checks between two syncs with peers.
 const CHECKS_PER_SYNC: u32 = 10;
+/// Number of checks between two searches for secrets without a resource, unless something changes.
+const CHECKS_PER_CLEANUP: u32 = 600;
+/// How long a new secret may wait for its resource.
+const UNOWNED_MS: i64 = 3_600_000;
 /// Maximum number of consecutive urgent syncs. While a secret is missing, every check triggers a
 /// sync, since the secret may be needed soon.
 const MAX_URGENT_SYNCS: u32 = 30;
@@ -156,6 +162,7 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
     // secret missing.
     let (mut checks, mut incomplete_syncs) = (0, 0);
     let (mut syncs, mut has_pruned) = (0, false);
+    let (mut checked, mut had_owner) = ((None, None), BTreeSet::new());
     loop {
         let state = raft.local();
         // A witness gets no secrets, but its role may change.
@@ -175,6 +182,12 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
             has_pruned &= now == referenced;
             referenced = now;
             (last_version, checks, incomplete_syncs) = (version, 0, 0);
+        }
+        let trial = state.trial.as_ref().map(|it| it.number);
+        if (checked != (version, trial) || checks % CHECKS_PER_CLEANUP == 0)
+            && remove_ownerless(&raft, &dir, &mut had_owner).await
+        {
+            checked = (version, trial);
         }
         let mut others: Vec<NodeId> = state
             .members
@@ -205,8 +218,54 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
     }
 }
 
+/// Whether this configuration has the object to which a secret belongs.
+pub(super) fn has_owner(configuration: &Element, rsc: &str) -> bool {
+    let id = rsc.split(':').next().unwrap_or(rsc);
+    rsc == OWNER || configuration.find_id(id).is_some()
+}
+
+/// Removes the secrets of deleted resources, unless a pending rollback or a stop needs them.
+/// `had_owner` has the resources that this daemon has seen with a secret. Returns whether it is done.
+async fn remove_ownerless(raft: &Raft, dir: &Path, had_owner: &mut BTreeSet<String>) -> bool {
+    let store = dir.to_owned();
+    let list = move || {
+        let stored_before = |until_ms| secrets::stored_before(&store, until_ms);
+        (
+            stored_before(i64::MAX),
+            stored_before(wall_ms() - UNOWNED_MS),
+        )
+    };
+    let (mut stored, old) = tokio::task::spawn_blocking(list).await.unwrap_or_default();
+    let is_needed = |state: &State, rsc: &str| {
+        let pending = state.trial.iter().map(|it| &it.before);
+        (pending.chain(state.cib.configuration())).any(|it| has_owner(it, rsc))
+    };
+    let local = raft.local();
+    had_owner.retain(|rsc| stored.iter().any(|it| it.0 == *rsc));
+    let owned = stored.extract_if(.., |it| is_needed(&local, &it.0));
+    had_owner.extend(owned.map(|it| it.0));
+    // A new secret reaches the members before its resource does.
+    let ownerless = |it: &(String, String)| had_owner.contains(&it.0) || old.contains(it);
+    stored.retain(ownerless);
+    if stored.is_empty() {
+        return true;
+    }
+    let Ok(state) = raft.barrier().await else {
+        return false;
+    };
+    let is_active = |rsc: &str| ownership::owners_of(&state.cib, rsc).next().is_some();
+    let is_done = !stored.iter().any(|it| is_active(&it.0));
+    for (rsc, param) in stored {
+        if !is_needed(&state, &rsc) && !is_active(&rsc) {
+            tracing::info!(resource = %rsc, "removing the secret {param} of the deleted resource {rsc}");
+            handle_request(dir.to_owned(), SecretRequest::Forget { rsc, param }).await;
+        }
+    }
+    is_done
+}
+
 /// Removes the secrets whose deletion this node has missed: nothing refers to them, and no other
-/// member has them. Those of a deleted resource stay on all members, for an undo. Returns whether all
+/// member has them. Returns whether all
 /// members have responded.
 async fn remove_deleted(
     peers: &Peers,

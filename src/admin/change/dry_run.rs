@@ -32,7 +32,7 @@ use super::{
     fencing::{manual_confirmation_warning, why_confirmation_unneeded, why_unfenceable},
     form::delete_object,
     request::{ChangeRequest, NodeOperation, ResourceOperation},
-    reversal::{roll_back, undo},
+    reversal::{lost_secrets, roll_back, undo},
     service::{require_ready_nodes, without_service},
 };
 
@@ -137,6 +137,7 @@ impl ChangeRequest {
                     _ => roll_back(access, &mut session, *number)?,
                 };
                 (notes, conflicts) = (reversal.notes, reversal.conflicts);
+                notes.extend(lost_secrets(&old, session.document.configuration()));
                 vec![validate_session(&session, &mut notes)?]
             }
             Self::Based { base, change } => {

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use systole_host::process::secrets::REFERENCE;
+
 use crate::{
     access::Access,
+    cib::Cib,
     cib::config::automatic::{keep_fencing_off, keep_resource_defaults},
-    cib::edit::{ConfigEdit, Conflict, Resolution},
+    cib::edit::{ConfigEdit, Conflict, Resolution, configuration_of},
     clock,
     failure::Failure,
     ops::{
@@ -13,12 +16,13 @@ use crate::{
         config_history::{
             configuration_after, fetch_entries, fetch_entry, restore_configuration, with_nodes_of,
         },
-        configuration::ConfigSession,
+        configuration::{ConfigSession, deleted_resources},
         holds::{self, Author},
     },
     rpc::AdminRequest,
     show::changes::format_summary,
     terms::CrmExit,
+    xml::Element,
 };
 
 const FENCING_NOTE: &str =
@@ -99,6 +103,25 @@ pub(super) fn roll_back(
             .map(|it| format!("this takes back change {}", format_summary(it)))
             .collect(),
     })
+}
+
+/// Names the secrets of the resources that a reversal brings back. They have ended with them.
+pub(super) fn lost_secrets(current: &Cib, restored: &Element) -> Vec<String> {
+    let ids = deleted_resources(restored, &configuration_of(current.root()));
+    let secrets = ids.iter().flat_map(|id| {
+        let pairs = restored
+            .find_id(id)
+            .into_iter()
+            .flat_map(Element::descendants);
+        let names = pairs.filter(|it| it.get("value") == Some(REFERENCE));
+        names.filter_map(move |it| Some((id, it.get("name")?)))
+    });
+    let describe = |(id, name)| {
+        format!(
+            "the secret {name} has ended with {id}; set it again: crm resource secret {id} set {name} -"
+        )
+    };
+    secrets.map(describe).collect()
 }
 
 /// Prefix of the comment that marks an undo in the history. The number of the change follows it. Stored comments are
