@@ -8,7 +8,8 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::Service;
-use crate::cib::status::node_state::NodeState;
+use crate::cib::Command;
+use crate::cib::status::node_state::{NodeState, OFF_INCARNATION_ATTRIBUTE};
 use crate::fencer::{self, FencingOrder, MANUAL_CONFIRMATION_DELEGATE};
 use crate::lifecycle::{
     FencingRequest, Hold, Proof, Record, Transition, is_awaited, joined_incarnation,
@@ -17,6 +18,7 @@ use crate::outcome::{Failure, check_accepted, write_failure};
 use crate::raft::{Raft, propose_transition};
 use crate::rpc::{PeerRequest, PeerResponse};
 use crate::terms::{CrmExit, NodeId, NodeName};
+use crate::xml::Element;
 
 /// How long fencing waits for the log. An operator must be able to fence without quorum.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -40,6 +42,8 @@ pub(crate) struct LoggedFencing {
     request: FencingRequest,
     /// The target's incarnation before any device has run.
     target_incarnation: Option<u64>,
+    /// Whether the node is to stay off.
+    is_off: bool,
 }
 
 impl LoggedFencing {
@@ -55,6 +59,7 @@ impl LoggedFencing {
                 timeout_ms: result_timeout_ms(request),
                 holds: Hold::Fencing,
             },
+            is_off: request.action == fencer::Action::Off,
             target_incarnation: joined_incarnation(&raft.local().cib, target),
         })
     }
@@ -62,7 +67,22 @@ impl LoggedFencing {
     /// Tells the coordinator to wait for the result. The fencing goes ahead even if that fails.
     pub(crate) async fn begin(&self, raft: &Raft) {
         let begin = Transition::BeginFencing(self.id.clone(), self.request.clone());
-        drop(timeout(BEGIN_TIMEOUT, propose_transition(raft, &begin)).await);
+        let writes =
+            async { tokio::join!(self.note_off(raft, true), propose_transition(raft, &begin)) };
+        drop(timeout(BEGIN_TIMEOUT, writes).await);
+    }
+
+    /// If the result gets lost, the coordinator fences the node again, and must not switch it on.
+    async fn note_off(&self, raft: &Raft, is_wanted: bool) {
+        if let Some(incarnation) = self.target_incarnation.filter(|_| self.is_off) {
+            let value = match is_wanted {
+                true => incarnation.to_string(),
+                false => String::new(),
+            };
+            let state = Element::new("node_state").with("id", self.request.target.to_string());
+            let command = Command::modify("status", state.with(OFF_INCARNATION_ATTRIBUTE, value));
+            drop(crate::incidents::write_status(raft, command).await);
+        }
     }
 
     /// Writes the result: the delegate if this request has fenced the target.
@@ -182,11 +202,15 @@ impl Service {
             };
             // The result of an earlier operation may be about an earlier incarnation.
             let is_proof = result.is_ok() && earlier.iter().all(|it| it.op != op);
+            let has_failed = !matches!(result, Ok(()) | Err(fencer::Failure::TimedOut(_)));
             let _ = reply.send(result);
             if let Some(logged) = logged {
                 let delegate = delegate.unwrap_or_else(|| "a fence device".into());
                 // A confirmation is a transition of its own.
                 let is_proof = is_proof && delegate != MANUAL_CONFIRMATION_DELEGATE;
+                if has_failed {
+                    logged.note_off(&raft, false).await;
+                }
                 logged.end(&raft, is_proof.then_some(delegate)).await;
             }
         });

@@ -5,6 +5,7 @@ use super::dispatch::parse_duration_ms;
 use super::proof::{ProofSource, fenced_message};
 use super::writes::{ActionRef, WritePurpose, transaction};
 use crate::cib::Command;
+use crate::cib::status::node_state::OFF_INCARNATION_ATTRIBUTE;
 use crate::clock::Mono;
 use crate::coordinator::abort::Abort;
 use crate::coordinator::join;
@@ -73,10 +74,16 @@ impl CoordinatorMachine {
         effects: &mut Vec<Effect>,
     ) {
         let fencing_target = self.fencing_target(&target);
+        let state = (self.membership.id_of(&target)).and_then(|it| join::state_of(&self.cib, it));
+        let off = state.and_then(|it| it.get(OFF_INCARNATION_ATTRIBUTE)?.parse::<u64>().ok());
+        let stays_off = off.is_some() && off == fencing_target.latest_incarnation;
         let t = self.transition_mut(at);
         t.fencing_targets.insert(action.id, fencing_target);
         let timeout_ms = t.execution.graph.fencing_timeout.ms;
-        let fence_action = action.fencing_op().unwrap_or(FenceAction::Reboot);
+        let fence_action = match action.fencing_op().unwrap_or(FenceAction::Reboot) {
+            FenceAction::Reboot if stays_off => FenceAction::Off,
+            planned => planned,
+        };
         effects.push(Effect::Log(format!(
             "requesting fencing of node {target} ({fence_action})"
         )));

@@ -25,6 +25,9 @@ pub const BOOT_ID_ATTRIBUTE: &str = "boot-id";
 /// node off from its storage but leaves it running.
 #[doc(hidden)]
 pub const FENCED_BOOT_ID_ATTRIBUTE: &str = "fenced-boot-id";
+/// The attribute with the incarnation that an operator has asked to switch off.
+#[doc(hidden)]
+pub const OFF_INCARNATION_ATTRIBUTE: &str = "off-incarnation";
 
 /// Returns the write that records a member whose daemon has never run as cleanly shut down.
 #[doc(hidden)]
