@@ -53,7 +53,7 @@ pub struct CommitOutcome {
 }
 
 /// Reason why a change was not committed.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum CommitRejection {
     /// The change is invalid, not permitted, or based on another configuration.
     Failed(Failure),

@@ -135,13 +135,23 @@ pub(super) fn describe_effect(
 /// Renders a plan's warnings, actions and interruptions, with the hidden fields that the form must
 /// send back.
 pub(super) fn render_plan(locale: Locale, plan: &Plan) -> Html {
+    // Nobody reads each of forty warnings of one kind.
+    let kinds = plan.guard_rails.chunk_by(|a, b| a.kind == b.kind);
+    let groups = kinds.flat_map(|it| {
+        it.chunks(if it.len() > MAX_NAMED_SERVICES {
+            it.len()
+        } else {
+            1
+        })
+    });
+    let groups = Vec::from_iter(groups);
     html! {
         @if !plan.guard_rails.is_empty() {
             h2 { (locale.warnings()) }
-            @for rail in &plan.guard_rails {
+            @for group in &groups {
                 label.choice {
-                    input type="checkbox" name="rail" value=(rail.text) required;
-                    (crm_message(&rail.text))
+                    input type="checkbox" name="rail" value=(group[0].text) required;
+                    span { @for (at, rail) in group.iter().enumerate() { @if at > 0 { br; } (crm_message(&rail.text)) } }
                 }
             }
         }
@@ -160,7 +170,7 @@ pub(super) fn render_plan(locale: Locale, plan: &Plan) -> Html {
         }
         @for entry in &plan.notes { p.note { (crm_message(entry)) } }
         input type="hidden" name="shown" value=(format!("{} {}", plan.mark.version, plan.mark.digest));
-        input type="hidden" name="rails" value=(plan.guard_rails.len());
+        input type="hidden" name="rails" value=(groups.len());
     }
 }
 

@@ -1,6 +1,7 @@
 //! Commits that outlast their request. Their user sees on each page that one is still running, or why it has failed.
 
-use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
 use maud::{Html, html};
@@ -9,6 +10,7 @@ use super::components::{crm_message, shell_command};
 use super::snapshot::PageContext;
 use crate::clock::Mono;
 use crate::terms::CrmExit;
+use crate::xml::digest;
 use systole_admin::change::{
     ChangeRequest, CommitOptions, CommitRejection, commit, outdated_error,
 };
@@ -16,6 +18,8 @@ use systole_admin::failure::Failure;
 
 /// How long a request waits for its commit.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// An equal request within this time after a success is a repetition.
+const REPETITION_MS: u64 = 2_000;
 /// How long a late result is shown, unless its user commits something else.
 const RESULT_LIFETIME_MS: u64 = 600_000;
 
@@ -37,9 +41,35 @@ fn late_commits() -> MutexGuard<'static, Vec<LateCommit>> {
     all
 }
 
+/// The result of a commit, and when it was known.
+type SharedResult = Arc<OnceLock<(Mono, Result<(), CommitRejection>)>>;
+
+/// Commits a change once, although a double click sends it twice.
+pub(super) fn commit_change(
+    context: &PageContext,
+    change: ChangeRequest,
+    options: CommitOptions,
+) -> Result<(), CommitRejection> {
+    static RECENT: Mutex<BTreeMap<String, SharedResult>> = Mutex::new(BTreeMap::new());
+    let request = format!("{} {change:?} {options:?}", context.caller.user);
+    let shared = {
+        let mut all = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_recent = |(at, result): &(Mono, Result<(), _>)| {
+            result.is_ok() && Mono::now().since(*at) < REPETITION_MS
+        };
+        all.retain(|_, it| it.get().is_none_or(is_recent));
+        Arc::clone(all.entry(digest::bytes(request.as_bytes())).or_default())
+    };
+    let commit = || {
+        let result = commit_in_background(context, change, options);
+        (Mono::now(), result)
+    };
+    shared.get_or_init(commit).1.clone()
+}
+
 /// Commits a change with the user's permissions. A slow action, such as a restart, continues in the background. A slow
 /// write fails with `CrmExit::INDETERMINATE`, so that the page keeps the user's input.
-pub(super) fn commit_change(
+fn commit_in_background(
     context: &PageContext,
     change: ChangeRequest,
     options: CommitOptions,

@@ -78,7 +78,7 @@ fn staged_conflict(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     stage.crm(&["-w", "resource", "param", "job", "set", "fake", "theirs"]);
     anna.open("/configuration/staged");
     anna.reads("#plan", &["has deleted doomed", "has set fake of job"]);
-    anna.leave_by("button[name=drop][value='0']");
+    anna.leave_by("ol.members li:first-child button");
     anna.loses("#plan", "doomed");
     accept(anna, &["has set fake of job"]);
     anna.leave_by("#commit");

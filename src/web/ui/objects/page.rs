@@ -8,7 +8,7 @@ use maud::{Html, html};
 use uuid::Uuid;
 
 use super::fields::{FieldRenderer, as_sentence, control_id};
-use super::review::{Review, render_verdict, submit};
+use super::review::{Review, digest_of, render_verdict, submit};
 use super::route::ObjectRoute;
 use super::{agents, list, staging};
 use crate::cib::Cib;
@@ -191,28 +191,34 @@ fn handle_staged(context: &PageContext, form: &FormFields) -> PageResponse {
         staging::staged(context),
         ObjectRoute::List.path(),
     );
-    if let Some(at) = form
-        .get("drop")
-        .and_then(|it| it.parse::<usize>().ok())
-        .filter(|_| form.is_submission)
-    {
-        let rest = edits.into_iter().enumerate().filter(|it| it.0 != at);
+    // Another tab may have changed the list, so the button names the edit itself.
+    if let Some(digest) = form.get("drop").filter(|_| form.is_submission) {
+        let at = edits.iter().position(|it| digest_of(it) == digest);
+        let rest = edits.into_iter().enumerate().filter(|it| Some(it.0) != at);
         staging::set_staged(context, rest.map(|it| it.1).collect());
         return PageResponse::Redirect(ObjectRoute::Staged.path());
     }
     let change = ChangeRequest::Batch(edits.clone());
-    let rejection = match form
-        .is_submission
-        .then(|| submit(context, form, &change, list.clone()))
-    {
-        Some(Ok(next)) => return next,
-        result => result.and_then(Result::err),
-    };
+    let rejection =
+        match form
+            .is_submission
+            .then(|| match edits.is_empty() && form.get("do").is_none() {
+                true => Err(FormRejection::new(
+                    crate::terms::CrmExit::OLD,
+                    locale.staged_edits_are_gone(),
+                )),
+                false => submit(context, form, &change, list.clone()),
+            }) {
+            Some(Ok(next)) => return next,
+            result => result.and_then(Result::err),
+        };
     let status = rejection.as_ref().map_or(StatusCode::OK, |it| it.status);
     let commands = html! {
+        // Enter in a field presses the form's first button.
+        button hidden formaction=(format!("{}/plan#plan", ObjectRoute::Staged.path())) formnovalidate {}
         ol.members {
-            @for (at, edit) in edits.iter().enumerate() {
-                li { code { (edit.command_line()) } " " button name="drop" value=(at) formnovalidate { (locale.drop_edit()) } }
+            @for edit in &edits {
+                li { code { (edit.command_line()) } " " button name="drop" value=(digest_of(edit)) formnovalidate { (locale.drop_edit()) } }
             }
         }
     };

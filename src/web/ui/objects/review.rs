@@ -19,7 +19,7 @@ use systole_admin::change::trial::{DeviceCheck, try_on_nodes};
 
 /// Identifies the requested change. A commit must match the previewed change as well as the plan,
 /// since different changes can have the same plan.
-fn digest_of(change: &ChangeRequest) -> String {
+pub(super) fn digest_of(change: &ChangeRequest) -> String {
     crate::xml::digest::bytes(format!("{change:?}").as_bytes())
 }
 

@@ -7,6 +7,11 @@ use systole_admin::change::form::{FieldSection, ObjectKind};
 
 texts! {
     stage { en "Stage and continue" de "Vormerken und fortfahren" zh "暂存并继续" }
+    staged_edits_are_gone {
+        en "Nothing was changed: the staged edits are gone. They end after an hour, and when the web server restarts."
+        de "Nichts wurde geändert: Die vorgemerkten Änderungen sind nicht mehr vorhanden. Sie verfallen nach einer Stunde und beim Neustart des Webservers."
+        zh "未作任何更改：暂存的编辑已不存在。它们会在一小时后或 Web 服务器重启时失效。"
+    }
     drop_edit { en "Discard" de "Verwerfen" zh "放弃" }
     review_staged { en "Review the staged edits" de "Vorgemerkte Änderungen prüfen" zh "查看暂存的更改" }
     staged_count(count: usize) {
