@@ -383,16 +383,15 @@ async fn own_provider() {
 
 #[tokio::test]
 async fn own_fence_agents() {
-    use std::os::unix::fs::PermissionsExt;
     let lab = Lab::new();
-    let hook = lab.path("hook");
+    let (source, hook) = (lab.path("source"), lab.path("hook"));
     std::fs::write(
-        &hook,
+        &source,
         "#!/bin/sh\necho \"$@\" >> \"$0.log\"\n[ \"$2\" = good ]\n",
     )
     .expect("writable");
-    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755))
-        .expect("chmod succeeds");
+    // A child of another test could inherit a descriptor of ours, and keep the file busy.
+    assert!(command(&format!("install {source} {hook}")).await);
     let off = |node: &str| format!("action=off\nnodename={node}\nhook={hook}\n");
     assert_eq!(lab.fence("fence_hook", &off("good")).await, 0);
     assert_eq!(lab.fence("fence_hook", &off("bad")).await, 1);
