@@ -70,10 +70,7 @@ impl Device {
     /// Whether the host list or host map contains the node.
     pub fn has_host(&self, target: &str) -> bool {
         let same = |name: &String| name.eq_ignore_ascii_case(target);
-        parse_host_list(self.param("pcmk_host_list").unwrap_or_default())
-            .iter()
-            .any(same)
-            || self.host_map().keys().any(same)
+        self.fixed_targets().iter().any(same)
     }
 
     /// Whether the configuration leaves it open that the device fences the node.
@@ -83,7 +80,7 @@ impl Device {
 
     /// Returns the nodes in the host list and host map.
     pub fn fixed_targets(&self) -> Vec<String> {
-        let mut names = parse_host_list(self.param("pcmk_host_list").unwrap_or_default());
+        let mut names = Vec::from_iter(names_in(self.unquoted("pcmk_host_list")));
         let mapped = self.host_map().into_keys();
         names.extend(mapped);
         names.sort();
@@ -93,8 +90,13 @@ impl Device {
 
     /// `pcmk_host_map`: node to plug.
     fn host_map(&self) -> BTreeMap<String, String> {
-        let text = self.param("pcmk_host_map").unwrap_or_default();
-        parse_node_values(text).collect()
+        parse_node_values(self.unquoted("pcmk_host_map")).collect()
+    }
+
+    /// Returns a list without the second pair of quotes that a shell command easily adds.
+    fn unquoted(&self, name: &str) -> &str {
+        let text = self.param(name).unwrap_or_default();
+        text.trim_matches(['"', '\''])
     }
 
     /// Returns the device's name for the node.
@@ -305,21 +307,24 @@ fn parse_node_values(text: &str) -> impl Iterator<Item = (String, String)> {
         .filter(|(name, value)| !name.is_empty() && !value.is_empty())
 }
 
-/// Names in `pcmk_host_list` and in the output of `list`. // rules/cluster §16.2
-pub fn parse_host_list(text: &str) -> Vec<String> {
-    let lines = text
-        .lines()
-        .filter(|line| !line.contains("invalid") && !line.contains("variable"));
-    let entries = lines.flat_map(|line| line.split("\\n"));
+fn names_in(text: &str) -> impl Iterator<Item = String> {
+    let entries = text.split("\\n");
     let entries =
         entries.flat_map(|line| line.split(|c: char| c.is_whitespace() || c == ',' || c == ';'));
     let is_name_char = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
-    let names = entries.map(|entry| {
+    let names = entries.map(move |entry| {
         let end = entry.find(|c| !is_name_char(c)).unwrap_or(entry.len());
         entry[..end].to_owned()
     });
-    names
-        .filter(|name| !name.is_empty() && name != "on" && name != "off")
+    names.filter(|name| !name.is_empty())
+}
+
+/// Names in the output of `list`. // rules/cluster §16.2
+pub fn parse_host_list(text: &str) -> Vec<String> {
+    text.lines()
+        .filter(|line| !line.contains("invalid") && !line.contains("variable"))
+        .flat_map(names_in)
+        .filter(|name| name != "on" && name != "off")
         .collect()
 }
 
@@ -347,6 +352,16 @@ mod tests {
             parse_host_list("1,node-1.x on\ninvalid x\nh2:off"),
             ["1", "node-1.x", "h2"]
         );
+    }
+
+    #[test]
+    fn a_configured_list_loses_no_node() {
+        for list in ["\"h1 variable2\"", "'h1,variable2'", "h1 variable2"] {
+            let device = example("f", &[("pcmk_host_list", list)]);
+            assert_eq!(device.fixed_targets(), ["h1", "variable2"]);
+        }
+        let device = example("f", &[("pcmk_host_map", "\"h1:1;h2:2\"")]);
+        assert_eq!([device.alias("h1"), device.alias("h2")], ["1", "2"]);
     }
 
     #[test]
