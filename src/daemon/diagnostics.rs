@@ -196,7 +196,7 @@ pub(super) async fn local_report(
         disks_unread: watchdog
             .as_ref()
             .filter(|watchdog| !watchdog.disks.is_empty())
-            .and_then(|watchdog| watchdog.watched_disks().err()),
+            .and_then(|watchdog| crate::guard::watched_disks(watchdog).err()),
         sbd_defaults: match &watchdog {
             Some(watchdog) if !watchdog.disks.is_empty() => None,
             watchdog => read_lossy(sbd::DEFAULTS)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cib::{Command, Op};
 use crate::counts;
-use crate::fencer;
+use crate::fencer::Delegate;
 use crate::presence::PeerState;
 use crate::raft::{Change, WriteBody};
 use crate::terms::NodeId;
@@ -68,7 +68,7 @@ fn for_each_loss(command: &Command, callback: &mut dyn FnMut(&str, &str)) {
     if let (Some(node), Some(proof)) = (attribute("uname"), attribute("proof")) {
         let proof = match proof {
             "lease" | "watchdog" => proof,
-            fencer::MANUAL_CONFIRMATION_DELEGATE => "assumed",
+            _ if Delegate::from(proof) == Delegate::Operator => "assumed",
             _ => "fenced",
         };
         callback(node, proof);
@@ -92,7 +92,7 @@ mod tests {
             state("h1", None),
             state("h2", Some("lease")),
             state("h3", Some("h1")),
-            state("h4", Some(fencer::MANUAL_CONFIRMATION_DELEGATE)),
+            state("h4", Some(Delegate::Operator.name())),
         ]);
         let mut losses = Vec::new();
         for_each_loss(&all, &mut |node, proof| {

@@ -9,6 +9,7 @@ use crate::alerts::{AlertEvent, AlertKind, Moment};
 use crate::attributes::{Effect, Event, Message, WriteId};
 use crate::cib::{self, Cib, Command, status::node_state::NodeState};
 use crate::clock::wall_s;
+use crate::fencer::Delegate;
 use crate::node;
 use crate::raft::Member;
 use crate::rpc::{NodeConfig, Paths, PeerCall, PeerRequest};
@@ -207,8 +208,12 @@ impl Router {
     /// Sends an alert for a fencing operation, whichever node requested it. // rules/cluster §17.2
     pub(super) fn alert_fencing(&self, record: &fencer::Record) {
         let done = record.state == fencer::State::Done;
-        let by = record.delegate.as_deref().unwrap_or("<no-one>");
-        let reason = record.reason.as_deref().filter(|_| !done);
+        let by = record
+            .delegate
+            .as_ref()
+            .map(Delegate::name)
+            .unwrap_or("<no-one>");
+        let reason = record.reason.as_ref().map(|it| it.text()).filter(|_| !done);
         let desc = format!(
             "Operation {} of {} by {by} for {}@{}: {}{} (ref={})",
             record.action,

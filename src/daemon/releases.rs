@@ -36,13 +36,13 @@ pub(crate) fn check_running_daemon(paths: &Paths) -> Result<(), String> {
         return Ok(());
     };
     // This node has passed the check before.
-    if status.more["protocol"] == PROTOCOL {
+    if status.more.protocol == PROTOCOL {
         return Ok(());
     }
     check_reports(&[NodeHealthReport {
         name: "this node".into(),
-        version: status.more["version"].as_str().unwrap_or_default().into(),
-        protocol: serde_json::from_value(status.more["protocol"].clone()).unwrap_or_default(),
+        version: status.more.version.clone(),
+        protocol: status.more.protocol,
         ..NodeHealthReport::default()
     }])?;
     let request = AdminCall::Checkup(HealthReportRequest::default()).into();

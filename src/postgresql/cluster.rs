@@ -51,7 +51,10 @@ impl Cluster {
             let reports = read_reports(access, id)?;
             let element = read_record(access, id)?;
             let attribute = |name| element.as_ref()?.get(name);
-            let record = attribute("record").and_then(|it| serde_json::from_str::<Record>(it).ok());
+            let record = element
+                .as_ref()
+                .map(|it| parse_record(id, it))
+                .transpose()?;
             Ok(Self {
                 id: id.to_owned(),
                 me,
@@ -185,6 +188,18 @@ fn read_reports(access: &mut dyn Access, id: &str) -> std::result::Result<Report
     Ok(parsed.collect())
 }
 
+/// To take an unreadable record for absent would permit the promotion of an outdated copy.
+fn parse_record(id: &str, element: &Element) -> std::result::Result<Record, Failure> {
+    serde_json::from_str(element.get("record").unwrap_or_default()).map_err(|error| {
+        let text = format!(
+            "the record of {id} is unreadable ({error}); once all copies are started, delete it \
+             with cibadmin --delete --xpath \"{}\"",
+            record_path(id)
+        );
+        Failure::new(CrmExit::DATA, text)
+    })
+}
+
 fn read_record(access: &mut dyn Access, id: &str) -> std::result::Result<Option<Element>, Failure> {
     let command = Box::new(Command::new(
         Op::Query,
@@ -201,5 +216,17 @@ fn read_record(access: &mut dyn Access, id: &str) -> std::result::Result<Option<
         Ok(other) => Err(unexpected_response(&other)),
         Err(failure) if failure.exit == CrmExit::NO_SUCH => Ok(None),
         Err(failure) => Err(failure),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_record_is_an_error() {
+        let element = Element::new(RECORD_TAG).with("record", "{\"term\":");
+        assert!(parse_record("db", &element).is_err());
+        assert!(parse_record("db", &Element::new(RECORD_TAG)).is_err());
     }
 }

@@ -17,6 +17,8 @@ pub mod node_state;
 
 pub mod coordinator;
 pub mod presence;
+#[doc(hidden)]
+pub mod two_node;
 
 pub mod attributes;
 pub mod executor;

@@ -20,6 +20,29 @@ pub const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
 /// Maximum length of a run lease. It is part of the lease protocol, so no release may change it.
 pub const LONGEST_RUN_LEASE_MS: u64 = 601_000;
 
+/// A node's state according to the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PeerState {
+    /// The node sends heartbeats.
+    Alive {
+        /// Changes when the node's daemon restarts or loses its lease.
+        incarnation: u64,
+    },
+    /// The node has missed a few heartbeats. Only reversible actions may follow.
+    Suspect {
+        /// False if this daemon has never seen the node.
+        heard: bool,
+    },
+    /// The node has been unresponsive for the loss timeout, and a majority refuses it. It can now
+    /// be fenced. Its resources may still be running.
+    Lost {
+        /// False if this daemon has never seen the node, which may just be starting late.
+        heard: bool,
+    },
+    /// The node's lease and stop deadline have passed, so it has stopped its resources.
+    Expired,
+}
+
 /// The durations of the lease protocol and failure detector, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {

@@ -155,7 +155,7 @@ impl Metrics {
         let last_heard: LastHeard = heard
             .map(|(node, ago_ms)| (node.to_string(), answered.minus(*ago_ms)))
             .collect();
-        let is_isolated = snapshot.status.more["alone"] == true;
+        let is_isolated = snapshot.status.more.alone;
         self.track_quorum(answered, &snapshot.status, is_isolated, &last_heard);
         // An isolated daemon has a local CIB, for which it sends no change notices.
         if is_isolated && let Ok(local) = self.daemon.snapshot(None).await {
@@ -183,7 +183,7 @@ impl Metrics {
         is_isolated: bool,
         last_heard: &LastHeard,
     ) {
-        let pid = status.more["pid"].as_u64();
+        let pid = status.more.pid.map(u64::from);
         if status.quorate {
             self.quorate_daemon = pid;
             self.outages.regain_quorum(now);

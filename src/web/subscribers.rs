@@ -156,7 +156,7 @@ fn extract_local_state(snapshot: &Result<DaemonSnapshot, String>) -> Map<String,
     let fields = [
         ("quorate", status.quorate.into()),
         ("index", status.index.into()),
-        ("lease", status.more["lease"].clone()),
+        ("lease", serde_json::json!(status.more.lease)),
         (
             "paths",
             serde_json::to_value(&status.links).unwrap_or_default(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use systole_protocol::rpc::details::WatchdogStatus;
 
 use super::load_balancer_metrics;
 use crate::cib::Cib;
@@ -17,9 +17,6 @@ use systole_admin::analysis::readiness::current_faults;
 use systole_admin::analysis::service::{Services, services};
 use systole_admin::ops::facts::facts_of;
 use systole_admin::show;
-
-/// All mechanisms that can protect a node.
-const PROTECTION_MECHANISMS: [&str; 5] = ["fencing", "watchdog", "lease", "nothing", "unknown"];
 
 fn bool_value(yes: bool) -> f64 {
     f64::from(u8::from(yes))
@@ -100,8 +97,8 @@ pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily
                 bool_value(found.is_some_and(|it| it.cause() == cause)),
             );
         }
-        for by in PROTECTION_MECHANISMS {
-            let labels = [("by", by), ("node", node.node.as_str())];
+        for by in systole_admin::show::Mechanism::ALL {
+            let labels = [("by", by.as_str()), ("node", node.node.as_str())];
             protection.add(&labels, bool_value(by == node.by));
         }
     }
@@ -167,17 +164,15 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
     let more = &status.more;
     let me = status.members.iter().find(|it| it.id == status.me);
     let me = me.map_or_else(|| status.me.to_string(), |me| me.name.to_string());
-    let version = more["version"].as_str().unwrap_or_default();
+    let version = more.version.as_str();
     let info = [
         ("cluster", status.name.as_str()),
         ("node", &me),
         ("version", version),
     ];
     let gauge = |name, help, value| MetricFamily::gauge(name, help).with(&[], value);
-    let lease = &more["lease"];
-    let repeating = more["coordinator"]["in_vain"]
-        .as_array()
-        .map_or(0, Vec::len);
+    let lease = &more.lease;
+    let repeating = more.coordinator.in_vain.len();
     let mut families = vec![
         MetricFamily::gauge(
             "systole_cluster_info",
@@ -192,7 +187,7 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
         gauge(
             "systole_isolated",
             "Whether this node has lost quorum and is applying no-quorum-policy on its own.",
-            bool_value(more["alone"] == true),
+            bool_value(more.alone),
         ),
         gauge(
             "systole_leader",
@@ -202,23 +197,23 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
         gauge(
             "systole_stopping",
             "Whether this node is shutting down.",
-            bool_value(!more["leaving"].is_null()),
+            bool_value(more.leaving.is_some()),
         ),
         MetricFamily::new(
             "systole_lease_near_misses",
             "Number of renewals at which less than a third of the run lease was left.",
             MetricKind::Counter,
         )
-        .with(&[], number(&lease["near_misses"])),
+        .with(&[], lease.near_misses as f64),
         gauge(
             "systole_longest_pause_seconds",
             "Longest scheduling delay of the thread that renews the run lease.",
-            ms_to_seconds(number(&lease["longest_pause_ms"])),
+            ms_to_seconds(lease.longest_pause_ms as f64),
         ),
         gauge(
             "systole_disk_busy_seconds",
             "Time for which a disk write has been pending without progress.",
-            ms_to_seconds(number(&more["disk_busy_ms"])),
+            ms_to_seconds(more.disk_busy_ms as f64),
         ),
         gauge(
             "systole_repeating_actions",
@@ -233,12 +228,8 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
     ];
     families.extend(path_metrics(status));
     families.push(certificate_metrics(status));
-    families.extend(watchdog_metrics(&more["watchdog"]));
+    families.extend(more.watchdog.iter().flat_map(watchdog_metrics));
     families
-}
-
-fn number(value: &Value) -> f64 {
-    value.as_f64().unwrap_or(0.0)
 }
 
 /// Counters that are initialized to 0, so that their first increment shows as an increase. Each
@@ -369,11 +360,8 @@ fn certificate_metrics(status: &ClusterStatus) -> MetricFamily {
 }
 
 /// Returns the watchdog metrics; empty if there is no watchdog.
-fn watchdog_metrics(watchdog: &Value) -> Vec<MetricFamily> {
-    if watchdog.is_null() {
-        return Vec::new();
-    }
-    let timeout_s = ms_to_seconds(number(&watchdog["timeout_ms"]));
+fn watchdog_metrics(watchdog: &WatchdogStatus) -> Vec<MetricFamily> {
+    let timeout_s = ms_to_seconds(watchdog.timeout_ms as f64);
     let gauge = |name, help, value| MetricFamily::gauge(name, help).with(&[], value);
     vec![
         gauge(
@@ -392,11 +380,11 @@ fn watchdog_metrics(watchdog: &Value) -> Vec<MetricFamily> {
             "Number of watchdog keepalives sent after more than half of the timeout.",
             MetricKind::Counter,
         )
-        .with(&[], number(&watchdog["near_misses"])),
+        .with(&[], watchdog.near_misses as f64),
         gauge(
             "systole_watchdog_longest_gap_seconds",
             "Longest interval between two watchdog keepalives.",
-            ms_to_seconds(number(&watchdog["longest_gap_ms"])),
+            ms_to_seconds(watchdog.longest_gap_ms as f64),
         ),
     ]
 }

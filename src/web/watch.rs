@@ -42,10 +42,10 @@ struct QuorumView {
 impl QuorumView {
     fn new(status: &ClusterStatus) -> Self {
         let more = &status.more;
-        let progress = || format!("{} {}", more["coordinator"], more["executor"]);
+        let progress = || format!("{:?} {:?}", more.coordinator, more.executor);
         Self {
             quorate: status.quorate,
-            isolated_progress: (more["alone"] == true).then(progress),
+            isolated_progress: more.alone.then(progress),
         }
     }
 }
@@ -66,9 +66,7 @@ async fn await_quorum_change(client: &mut Client, known: &mut QuorumView) {
             *known = current;
             return;
         }
-        let left_ms = status.more["lease"]["left_ms"]
-            .as_u64()
-            .filter(|_| status.quorate);
+        let left_ms = status.quorate.then_some(status.more.lease.left_ms);
         pause_ms = left_ms
             .unwrap_or(NO_QUORUM_POLL_MS)
             .clamp(MIN_QUORUM_POLL_MS, MAX_QUORUM_POLL_MS);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 46] = [
+const ORDER: [&str; 47] = [
     "seeded",
     "terms",
     "xml",
@@ -37,6 +37,7 @@ const ORDER: [&str; 46] = [
     "agents",
     "link",
     "lifecycle",
+    "two_node",
     "raft",
     "op_digest",
     "degradation",

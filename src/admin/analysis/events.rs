@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 
 use super::incidents::IncidentKind;
+use crate::fencer::Delegate;
 use crate::{
     access::Access,
     cib::Cib,
     failure::Failure,
-    fencer::{Action, MANUAL_CONFIRMATION_DELEGATE, Record, State},
+    fencer::{Action, Record, State},
     ops::{cluster::cluster_status, config_history::fetch_entries},
     raft::HistoryEntry,
     rpc::AdminRequest,
@@ -348,9 +349,12 @@ pub fn fencing_event(record: &Record) -> Option<ClusterEventRecord> {
     let reason = record.reason.as_ref();
     let reason = reason.map_or(String::new(), |why| format!(" ({why})"));
     let state = record.state.as_str();
-    let (done, done_by) = match record.delegate.as_deref() {
-        Some(MANUAL_CONFIRMATION_DELEGATE) => ("confirm", client.as_str()),
-        delegate => (record.action.as_str(), delegate.unwrap_or(origin.as_str())),
+    let (done, done_by) = match record.delegate.as_ref() {
+        Some(Delegate::Operator) => ("confirm", client.as_str()),
+        delegate => (
+            record.action.as_str(),
+            delegate.map_or(origin.as_str(), Delegate::name),
+        ),
     };
     Some(ClusterEventRecord {
         time_s: record.completed_ms? / 1000,
@@ -359,7 +363,7 @@ pub fn fencing_event(record: &Record) -> Option<ClusterEventRecord> {
             action: done,
             target: target.to_string(),
             by: done_by.into(),
-            result: record.reason.clone().unwrap_or_default(),
+            result: record.reason.clone().map(String::from).unwrap_or_default(),
         },
         number: 0,
         text: format!("{action} of {target}{by} for {client}@{origin}: {state}{reason}"),

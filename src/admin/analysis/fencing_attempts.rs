@@ -50,7 +50,7 @@ impl FencingAttempts {
             .take_while(|record| record.state == State::Failed)
             .collect();
         let last = failures.first().map(|newest| {
-            let why = newest.reason.clone();
+            let why = newest.reason.clone().map(String::from);
             let at_s = newest.completed_ms.unwrap_or_default() / 1000;
             (why.unwrap_or_else(|| "no reason given".into()), at_s)
         });
@@ -114,7 +114,7 @@ mod tests {
             delegate: None,
             completed_ms: Some(i64::try_from(number).expect("number fits in i64") * 1000),
             state,
-            reason: Some(format!("no answer {number}")),
+            reason: Some(format!("no answer {number}").into()),
         }
     }
 

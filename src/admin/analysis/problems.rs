@@ -1,8 +1,6 @@
 //! The problem list of `crm status`. Each entry has a short reason and a command for details,
 //! usually `crm explain`.
 
-use serde_json::{Value, json};
-
 use super::{
     degraded,
     explain::{self, ExplainContext},
@@ -80,7 +78,7 @@ fn quorum_problem(cluster: &ClusterStatus) -> Option<&'static str> {
     if !cluster.quorate {
         return Some("no quorum: too few voters are reachable");
     }
-    if cluster.more["leaderless_ms"].as_u64() > Some(LEADERLESS_LIMIT_MS) {
+    if cluster.more.leaderless_ms > LEADERLESS_LIMIT_MS {
         return Some(
             "heartbeats pass, but no leader responds: this status may be outdated, and failures wait",
         );
@@ -93,14 +91,11 @@ fn quorum_problem(cluster: &ClusterStatus) -> Option<&'static str> {
 /// Whether failed or stalled disks leave no majority. The CIB cannot record that.
 fn lacks_working_disks(cluster: &ClusterStatus) -> bool {
     let more = &cluster.more;
-    let lists = |key: &str, item: Value| more[key].as_array().is_some_and(|it| it.contains(&item));
     let lacks_disk = |member: &&Member| match member.id == cluster.me {
-        true => {
-            more["disk_error"].is_string() || more["disk_busy_ms"].as_u64() > Some(STALL_LIMIT_MS)
-        }
-        false => lists("peers_without_disk", json!(member.name.as_str())),
+        true => more.disk_error.is_some() || more.disk_busy_ms > STALL_LIMIT_MS,
+        false => (more.peers_without_disk.iter()).any(|it| it == member.name.as_str()),
     };
-    let voters = (cluster.members.iter()).filter(|it| lists("voters", json!(it.id)));
+    let voters = (cluster.members.iter()).filter(|it| more.votes(it.id, false));
     let failed = voters.clone().filter(lacks_disk).count();
     failed > 0 && 2 * failed >= voters.count()
 }
@@ -310,13 +305,25 @@ pub(super) fn current_problems(
 }
 
 fn maintenance_problem(cib: &Cib) -> Option<ClusterProblem> {
-    let halt = recorded_round(cib).halt?;
+    let class = Some((ProblemKind::MaintenanceFailed, "maintenance".into()));
+    let halt = match recorded_round(cib) {
+        Ok(round) => round.halt?,
+        Err(failure) => {
+            return Some(ClusterProblem {
+                what: "maintenance".into(),
+                why: failure.message,
+                is_sentence: true,
+                look: "systole maintain --status".into(),
+                class,
+            });
+        }
+    };
     Some(ClusterProblem {
         what: format!("node {}", halt.node),
         why: halt.describe(),
         is_sentence: true,
         look: "systole maintain --status, then systole maintain --clear".into(),
-        class: Some((ProblemKind::MaintenanceFailed, "maintenance".into())),
+        class,
     })
 }
 
@@ -448,7 +455,7 @@ fn node_problem(
         "must be fenced to recover from a failure".to_owned()
     } else if it.unclean {
         match protection.map(|one| one.by) {
-            Some("nothing") => {
+            Some(crate::show::Mechanism::Nothing) => {
                 "lost, and no fencing method can confirm that it is off: its resources are not recovered"
             }
             _ => "lost, and not yet proven to be off: its resources are not recovered yet",
@@ -470,7 +477,7 @@ fn node_problem(
         return None;
     };
     let command = match protection.map(|one| one.by) {
-        Some("nothing") if it.unclean && !it.online => {
+        Some(crate::show::Mechanism::Nothing) if it.unclean && !it.online => {
             format!(
                 "crm explain node {0}, then crm node clearstate {0}",
                 it.name
@@ -654,7 +661,7 @@ mod tests {
             lacks_working_disks(&ClusterStatus {
                 me: NodeId(1),
                 members: (1..=3).map(member).collect(),
-                more: json!({ "voters": voters, "disk_busy_ms": own_ms, "peers_without_disk": peers }),
+                more: serde_json::from_value(serde_json::json!({ "voters": voters, "disk_busy_ms": own_ms, "peers_without_disk": peers })).expect("a valid status"),
                 ..ClusterStatus::default()
             })
         };

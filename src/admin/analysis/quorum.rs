@@ -34,14 +34,10 @@ impl VoterAvailability {
             )
         };
         let voters = cluster.into_iter().flat_map(|cluster| {
-            let voters =
-                cluster
-                    .members
-                    .iter()
-                    .filter(|it| match cluster.more["voters"].as_array() {
-                        Some(ids) => ids.iter().any(|id| *id == it.id.0),
-                        None => it.role.votes(),
-                    });
+            let voters = cluster
+                .members
+                .iter()
+                .filter(|it| cluster.more.votes(it.id, it.role.votes()));
             voters.map(move |it| (it.name.to_string(), online(cluster, it)))
         });
         let states = facts.status().into_iter().flat_map(|it| it.children());
@@ -52,7 +48,7 @@ impl VoterAvailability {
             .filter(|(_, it)| it.kind == FaultKind::Link);
         VoterAvailability {
             voters: voters.collect(),
-            is_two_node: cluster.is_some_and(|it| it.more["two_node"]["on"] != false),
+            is_two_node: cluster.is_some_and(|it| !it.more.lacks_two_node_mode()),
             unfit: degraded
                 .filter_map(|it| it.get("uname"))
                 .chain(leaving.map(|it| it.name.as_str()))

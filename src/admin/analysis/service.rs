@@ -169,7 +169,7 @@ pub fn services(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Se
             (service.state, service.available_on) = (ServiceState::Failed, Vec::new());
         }
         let mut suspended = cluster
-            .and_then(|it| it.more["suspended"].as_array())
+            .and_then(|it| it.more.suspended.as_ref())
             .into_iter()
             .flatten();
         if service.is_available() && suspended.any(|it| it == id) {

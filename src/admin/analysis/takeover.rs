@@ -76,7 +76,7 @@ pub fn takeover_delays(
     cluster: Option<&ClusterStatus>,
     nodes: &[String],
 ) -> BTreeMap<String, TakeoverDelay> {
-    let timing = cluster.and_then(|it| serde_json::from_value(it.more["timing"].clone()).ok());
+    let timing = cluster.and_then(|it| it.more.timing);
     let timing: Timing = timing.unwrap_or(Timing::NORMAL);
     let options =
         crate::policy::EffectiveOptions::evaluate(cib, &crate::clock::input_at(facts.now_s));
@@ -93,38 +93,46 @@ pub fn takeover_delays(
         let commitment = owner.commitment();
         let short_ms = commitment.and_then(|it| it.short_lease_wait_ms(timing.drift_ms));
         let delay = match (protection.map(|it| it.by), commitment) {
-            (Some("fencing" | "watchdog"), Some(it)) if it.is_gated => {
+            (Some(show::Mechanism::Fencing | show::Mechanism::Watchdog), Some(it))
+                if it.is_gated =>
+            {
                 TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms))
             }
-            (Some("fencing"), _) => TakeoverDelay::Fencing(loss_ms),
-            (Some("watchdog"), _) if facts.options.fencing_enabled => {
+            (Some(show::Mechanism::Fencing), _) => TakeoverDelay::Fencing(loss_ms),
+            (Some(show::Mechanism::Watchdog), _) if facts.options.fencing_enabled => {
                 watchdog.unwrap_or(TakeoverDelay::Confirmation)
             }
-            (Some("nothing"), _) => TakeoverDelay::Confirmation,
-            (Some("lease" | "watchdog"), Some(it)) => match it.on_loss {
-                LeaseExpiryAction::Keep => TakeoverDelay::Confirmation,
-                LeaseExpiryAction::Stop | LeaseExpiryAction::Demote if owner.may_outlast(it) => {
-                    TakeoverDelay::Confirmation
+            (Some(show::Mechanism::Nothing), _) => TakeoverDelay::Confirmation,
+            (Some(show::Mechanism::Lease | show::Mechanism::Watchdog), Some(it)) => {
+                match it.on_loss {
+                    LeaseExpiryAction::Keep => TakeoverDelay::Confirmation,
+                    LeaseExpiryAction::Stop | LeaseExpiryAction::Demote
+                        if owner.may_outlast(it) =>
+                    {
+                        TakeoverDelay::Confirmation
+                    }
+                    // The entry of a failed stop does not expire with its budget.
+                    LeaseExpiryAction::Stop if owner.stop_failed() => {
+                        watchdog.unwrap_or(TakeoverDelay::Confirmation)
+                    }
+                    LeaseExpiryAction::Ignore => continue,
+                    LeaseExpiryAction::Stop | LeaseExpiryAction::Demote => {
+                        let budget = match it.isolation.ms() {
+                            Some(..=GATE_MARGIN_MS) => {
+                                TakeoverDelay::Isolation(lease_ms + it.wait_ms())
+                            }
+                            // It waits for the stop of a resource that uses it.
+                            Some(_) => TakeoverDelay::Budget(lease_ms + it.wait_ms()),
+                            None => {
+                                TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms + it.budget_ms))
+                            }
+                        };
+                        watchdog
+                            .filter(|it| it.ms() < budget.ms())
+                            .unwrap_or(budget)
+                    }
                 }
-                // The entry of a failed stop does not expire with its budget.
-                LeaseExpiryAction::Stop if owner.stop_failed() => {
-                    watchdog.unwrap_or(TakeoverDelay::Confirmation)
-                }
-                LeaseExpiryAction::Ignore => continue,
-                LeaseExpiryAction::Stop | LeaseExpiryAction::Demote => {
-                    let budget = match it.isolation.ms() {
-                        Some(..=GATE_MARGIN_MS) => {
-                            TakeoverDelay::Isolation(lease_ms + it.wait_ms())
-                        }
-                        // It waits for the stop of a resource that uses it.
-                        Some(_) => TakeoverDelay::Budget(lease_ms + it.wait_ms()),
-                        None => TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms + it.budget_ms)),
-                    };
-                    watchdog
-                        .filter(|it| it.ms() < budget.ms())
-                        .unwrap_or(budget)
-                }
-            },
+            }
             _ => continue,
         };
         let longest = delays
@@ -252,11 +260,11 @@ pub fn describe_blocking_nodes(cib: &Cib, facts: &Facts) -> Vec<String> {
 /// Returns one line for each node that has stopped responding but still counts as online, with what
 /// the recovery of its resources waits for.
 pub fn describe_unresponsive_nodes(facts: &Facts, cluster: &ClusterStatus) -> Vec<String> {
-    let line = |entry: &serde_json::Value| {
+    let line = |entry: &systole_protocol::rpc::details::UnresponsivePeer| {
         let mut members = cluster.members.iter();
-        let name = &members.find(|it| entry["id"] == it.id.0)?.name;
+        let name = &members.find(|it| entry.id == it.id)?.name;
         let node = facts.node_by_name(name.as_str())?;
-        let left_s = entry["lease_left_ms"].as_u64()?.div_ceil(1000);
+        let left_s = entry.lease_left_ms.div_ceil(1000);
         let awaited = match (facts.options.fencing_enabled, left_s) {
             (true, _) => "it to be declared lost and fenced".to_owned(),
             (false, 0) => "its resources' stop budgets to pass".to_owned(),
@@ -268,8 +276,7 @@ pub fn describe_unresponsive_nodes(facts: &Facts, cluster: &ClusterStatus) -> Ve
         (cluster.quorate && facts.nodes[node].online)
             .then(|| format!("NOT RESPONDING: {name}. Recovery waits for {awaited}"))
     };
-    let entries = cluster.more["unresponsive"].as_array().into_iter();
-    entries.flatten().filter_map(line).collect()
+    cluster.more.unresponsive.iter().filter_map(line).collect()
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ pub fn manual_confirmation_warning(name: &str) -> String {
 /// Whether the cluster is in two-node mode, without a witness. In this mode, the local CIB may be
 /// older than the peer's CIB.
 pub fn is_two_node_mode(status: Option<&ClusterStatus>) -> bool {
-    status.is_some_and(|status| status.more["two_node"]["on"] == true)
+    status.is_some_and(|status| status.more.is_two_node_mode())
 }
 
 /// If the node needs no manual confirmation, returns the reason.

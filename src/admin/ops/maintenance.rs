@@ -22,16 +22,26 @@ fn entry(cib: &Cib) -> Option<&Element> {
 }
 
 /// Returns the recorded round.
-pub fn recorded_round(cib: &Cib) -> Round {
-    let text = entry(cib).and_then(|it| it.get(ATTRIBUTE));
-    (text.and_then(|it| serde_json::from_str(it).ok())).unwrap_or_default()
+///
+/// # Errors
+/// Fails if the record is unreadable. To take it for absent would begin a second turn.
+pub fn recorded_round(cib: &Cib) -> Result<Round, Failure> {
+    let Some(entry) = entry(cib) else {
+        return Ok(Round::default());
+    };
+    serde_json::from_str(entry.get(ATTRIBUTE).unwrap_or_default()).map_err(|error| {
+        let text = format!("the record of `systole maintain` is unreadable: {error}");
+        Failure::new(crate::terms::CrmExit::DATA, text).with_hint(format!(
+            "if no node is being maintained, run: cibadmin --delete --xpath /cib/status/{SECTION}"
+        ))
+    })
 }
 
 /// Returns the write that records `round` and makes the configuration agree with it, if either
 /// differs. The cluster rejects the write if the record has changed since `cib` was read.
 pub fn update_command(cib: &Cib, round: &Round) -> Option<Command> {
     let configuration = drain::commands(cib, round);
-    if configuration.is_empty() && *round == recorded_round(cib) {
+    if configuration.is_empty() && recorded_round(cib).is_ok_and(|it| it == *round) {
         return None;
     }
     let old = entry(cib).and_then(Element::id);

@@ -95,7 +95,7 @@ impl MembershipView {
         let voters = self.members().iter().filter(|member| member.role.votes());
         let reachable = voters.clone().filter(|member| self.is_in_partition(member));
         let present = reachable.count();
-        match self.status.more["quorum_override"] == true {
+        match self.status.more.quorum_override {
             true => (present, present),
             false => (voters.count(), present),
         }

@@ -55,7 +55,7 @@ impl From<ClusterStatus> for Cluster {
             certificates: status.certificates.into_iter().map(Into::into).collect(),
             authorities: status.authorities as u64,
             trial: status.trial.map(Trial::from),
-            more: status.more.into(),
+            more: json!(status.more).into(),
         }
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize as _, Serialize};
+use serde::Serialize;
 
 use super::cluster::{DaemonDetails, Path, Trial};
 use super::load_balancer::{self, SpeakerStatus, VirtualServerStatus};
+use crate::fencer::Delegate;
 use crate::{
     access::Access,
     analysis::{
@@ -140,7 +141,7 @@ impl LossProof {
         let (level, by) = match proof {
             "watchdog" => (ProofLevel::Watchdog, None),
             "lease" => (ProofLevel::Lease, None),
-            node => (ProofLevel::Fenced, Some(node.to_owned())),
+            other => (ProofLevel::Fenced, Some(Delegate::from(other).to_string())),
         };
         Self { level, by }
     }
@@ -301,12 +302,19 @@ pub fn build(access: &mut dyn Access) -> Result<StatusReport, Failure> {
             .map(|op| failed_operation(facts, op))
             .collect(),
         problems: problems.into_iter().map(problem).collect(),
-        voters: cluster.and_then(|cluster| Vec::deserialize(&cluster.more["voters"]).ok()),
+        voters: cluster.and_then(|cluster| {
+            Some(
+                cluster
+                    .more
+                    .voters
+                    .as_ref()?
+                    .iter()
+                    .map(|it| it.0.into())
+                    .collect(),
+            )
+        }),
         paths: cluster.map(|cluster| cluster.links.iter().cloned().map(Path::from).collect()),
-        more: cluster
-            .map(|cluster| cluster.more.clone())
-            .filter(|more| !more.is_null())
-            .map(DaemonDetails::from),
+        more: cluster.map(|cluster| serde_json::json!(cluster.more).into()),
         moves: moves.iter().map(|it| move_constraint(it, now_s)).collect(),
         trial: cluster
             .and_then(|cluster| cluster.trial.clone())
@@ -332,7 +340,7 @@ fn node(node: &Node, protections: &[show::Protection]) -> NodeStatus {
             .collect(),
         resources_running: node.running.len() as u64,
         protection: protection.map(|it| NodeProtection {
-            by: it.by,
+            by: it.by.as_str(),
             text: it.text.clone(),
             proof: it.proof.as_deref().map(LossProof::parse),
         }),

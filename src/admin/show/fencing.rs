@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 
 use super::options::DisplayOptions;
 use super::page::PageEntry;
-use crate::fencer::{Action, MANUAL_CONFIRMATION_DELEGATE, Record, State};
+use crate::fencer::Delegate;
+use crate::fencer::{Action, Record, State};
 use crate::rpc::ClusterStatus;
 use crate::xml::Element;
 
@@ -32,11 +33,7 @@ impl FencingHistoryView {
 
     /// Returns the history known to the local daemon; empty for a CIB file.
     pub fn fetch(cluster: Option<&ClusterStatus>) -> Self {
-        let history = cluster.and_then(|cluster| cluster.more.pointer("/fencing/history"));
-        // Ignore a history that cannot be parsed: a daemon of another version may use a different
-        // format.
-        let records = history.and_then(|history| serde_json::from_value(history.clone()).ok());
-        Self::new(records.unwrap_or_default())
+        Self::new(cluster.map_or_else(Vec::new, |it| it.more.fencing.history.clone()))
     }
 
     /// Drops records superseded by a later identical operation on the same node.
@@ -143,10 +140,10 @@ impl FencingHistoryView {
             .filter(|_| !is_pending(record))
             .map(|ms| format_timestamp(ms, options.utc_offset_s));
         let later = self.later_success(record).map_or(String::new(), |later| {
-            match later.delegate.as_deref() {
-                Some(MANUAL_CONFIRMATION_DELEGATE) => " (later confirmed manually)".to_owned(),
+            match later.delegate.as_ref() {
+                Some(Delegate::Operator) => " (later confirmed manually)".to_owned(),
                 by => {
-                    let by = by.unwrap_or(later.origin.as_str());
+                    let by = by.map_or(later.origin.as_str(), Delegate::name);
                     format!(" (a later attempt from {by} succeeded)")
                 }
             }
@@ -234,10 +231,17 @@ fn event_element(record: &Record, offset_s: i32) -> Element {
         .with("client", &record.client)
         .with("origin", record.origin.as_str())
         .with("status", record.state.as_str())
-        .with_some("exit-reason", record.reason.as_deref().filter(|_| failed))
+        .with_some(
+            "exit-reason",
+            record
+                .reason
+                .as_ref()
+                .map(|it| it.text())
+                .filter(|_| failed),
+        )
         // Agents that wait for fencing to finish look for this attribute.
         .with_some("extended-status", pending.then_some("pending"))
-        .with_some("delegate", record.delegate.as_deref())
+        .with_some("delegate", record.delegate.as_ref().map(Delegate::name))
         .with_some(
             "completed",
             completed.map(|ms| format_timestamp(ms, offset_s)),
@@ -276,10 +280,10 @@ mod tests {
             action: Action::Reboot,
             origin: "n1".into(),
             client: "tool".into(),
-            delegate: by.map(str::to_owned),
+            delegate: by.map(Into::into),
             completed_ms: Some(1_700_000_000_000 + number.cast_signed()),
             state,
-            reason: (state == State::Failed).then(|| "no power".to_owned()),
+            reason: (state == State::Failed).then(|| "no power".into()),
         }
     }
 

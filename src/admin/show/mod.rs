@@ -52,7 +52,8 @@ pub use page::{PageEntry, TextPage};
 #[doc(hidden)]
 pub use paths::{format_path, lost_paths};
 pub use protection::{
-    FenceDevice, Protection, current_proof, fence_device_states, fence_devices, protections,
+    FenceDevice, Mechanism, Protection, current_proof, fence_device_states, fence_devices,
+    protections,
 };
 pub use resources::resource_list;
 #[doc(hidden)]

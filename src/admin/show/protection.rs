@@ -14,13 +14,51 @@ use crate::xml::Element;
 pub struct Protection {
     /// The node.
     pub node: String,
-    /// `fencing`, `watchdog`, `lease` or `nothing`. The value is `unknown` if the user cannot read
-    /// the cluster options.
-    pub by: &'static str,
+    /// What would stop it.
+    pub by: Mechanism,
+    /// The fence devices that could.
+    pub devices: Vec<String>,
     /// A human-readable description, with names and times.
     pub text: String,
     /// How the current loss of the node was proven.
     pub proof: Option<String>,
+}
+
+/// What stops a lost node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mechanism {
+    /// A fence device.
+    Fencing,
+    /// Its watchdog.
+    Watchdog,
+    /// The end of its lease.
+    Lease,
+    /// Nothing.
+    Nothing,
+    /// The user cannot read the cluster options.
+    Unknown,
+}
+
+impl Mechanism {
+    /// All variants.
+    pub const ALL: [Self; 5] = [
+        Self::Fencing,
+        Self::Watchdog,
+        Self::Lease,
+        Self::Nothing,
+        Self::Unknown,
+    ];
+
+    /// Returns its name in reports and metrics.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Fencing => "fencing",
+            Self::Watchdog => "watchdog",
+            Self::Lease => "lease",
+            Self::Nothing => "nothing",
+            Self::Unknown => "unknown",
+        }
+    }
 }
 
 /// Returns the protection of every cluster node, in node order.
@@ -43,28 +81,42 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
                 .and_then(|ms| ms.parse().ok())
                 .unwrap_or(0);
             let keeps_running = get("lets-go") == Some("false") || continues_without_quorum(facts);
+            let mut capable = Vec::new();
             let (by, text) = if options.is_none() {
                 let why = "ACLs hide the cluster options";
-                ("unknown", format!("unknown: {why}"))
+                (Mechanism::Unknown, format!("unknown: {why}"))
             } else if facts.options.fencing_enabled {
                 let sbd_disks = state.and_then(coordinator::watched_sbd_disks);
                 let monitors_slot = sbd_disks.is_some_and(|(_, disks)| !disks.is_empty());
-                protection_with_fencing(cib, &effective, name, &devices, watchdog_ms, monitors_slot)
+                // SBD fencing is rejected if the node does not read its slot on the disk.
+                let (ineffective, effective_devices): (Vec<_>, Vec<_>) = (devices.iter())
+                    .filter(|it| it.may_fence(name))
+                    .partition(|it| it.agent == SBD_AGENT && !monitors_slot);
+                capable.extend(effective_devices.iter().map(|it| it.id.to_string()));
+                protection_with_fencing(
+                    cib,
+                    &effective,
+                    name,
+                    &capable,
+                    watchdog_ms,
+                    !ineffective.is_empty(),
+                )
             } else if keeps_running {
                 let why =
                     "no-quorum-policy lets it keep running without quorum, and nothing can stop it";
-                ("nothing", format!("nothing: {why}"))
+                (Mechanism::Nothing, format!("nothing: {why}"))
             } else if watchdog_ms > 0 {
-                ("watchdog", describe_watchdog(watchdog_ms))
+                (Mechanism::Watchdog, describe_watchdog(watchdog_ms))
             } else {
                 (
-                    "lease",
+                    Mechanism::Lease,
                     "lease: it stops its resources when its lease expires".to_owned(),
                 )
             };
             Protection {
                 node: name.to_owned(),
                 by,
+                devices: capable,
                 text,
                 proof: state
                     .filter(|_| !node.online && !node.unclean)
@@ -103,17 +155,15 @@ fn protection_with_fencing(
     cib: &Cib,
     options: &crate::policy::EffectiveOptions,
     name: &str,
-    devices: &[FenceDevice],
+    capable: &[String],
     watchdog_ms: u64,
-    monitors_slot: bool,
-) -> (&'static str, String) {
-    let capable = devices.iter().filter(|device| device.may_fence(name));
-    // SBD fencing is rejected if the node does not read its slot on the disk.
-    let (ineffective, capable): (Vec<&FenceDevice>, Vec<&FenceDevice>) =
-        capable.partition(|device| device.agent == SBD_AGENT && !monitors_slot);
-    let capable: Vec<&str> = capable.iter().map(|device| device.id.as_str()).collect();
+    has_unread_slot: bool,
+) -> (Mechanism, String) {
     if !capable.is_empty() {
-        return ("fencing", format!("fenced by {}", capable.join(", ")));
+        return (
+            Mechanism::Fencing,
+            format!("fenced by {}", capable.join(", ")),
+        );
     }
     let timeout = options.value("fencing-watchdog-timeout").unwrap_or("0");
     let is_enabled = timeout.trim_start().starts_with('-') || span::ms_or_zero(Some(timeout)) > 0;
@@ -121,9 +171,9 @@ fn protection_with_fencing(
     let mut own = states.filter(|state| state.get("uname") == Some(name));
     let stops_without_quorum = !own.any(|state| state.get("lets-go") == Some("false"));
     if is_enabled && watchdog_ms > 0 && stops_without_quorum {
-        return ("watchdog", describe_watchdog(watchdog_ms));
+        return (Mechanism::Watchdog, describe_watchdog(watchdog_ms));
     }
-    let reason = if !ineffective.is_empty() {
+    let reason = if has_unread_slot {
         "it does not monitor its SBD slot on a shared disk"
     } else if !stops_without_quorum {
         "no-quorum-policy or maintenance-mode lets it keep running without quorum, so its \
@@ -133,7 +183,7 @@ fn protection_with_fencing(
     } else {
         "no fence device lists it in pcmk_host_list"
     };
-    ("nothing", format!("nothing: {reason}"))
+    (Mechanism::Nothing, format!("nothing: {reason}"))
 }
 
 /// A fence device that is not disabled.
@@ -218,7 +268,7 @@ mod tests {
         let cib = Cib::parse(&text, &Limits::STORED).expect("test XML is valid");
         let facts = facts::read(cib.root(), &Input::at(1_700_000_000));
         let one = protections(&cib, &facts).remove(0);
-        format!("{} {}", one.by, one.proof.unwrap_or_default())
+        format!("{} {}", one.by.as_str(), one.proof.unwrap_or_default())
     }
 
     #[test]

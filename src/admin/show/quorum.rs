@@ -42,7 +42,12 @@ pub fn status(membership: &MembershipView, style: &MemberListStyle) -> String {
         .iter()
         .filter(|member| membership.is_in_partition(member));
     // pcs refuses to stop a node if these figures say that quorum would end.
-    let is_two_node = membership.status.more["two_node"]["now"].is_object();
+    let is_two_node = membership
+        .status
+        .more
+        .two_node
+        .as_ref()
+        .is_some_and(|it| it.now.is_some());
     let (yes, flags) = match (membership.status.quorate, is_two_node) {
         (true, false) => ("Yes", "Quorate"),
         (false, false) => ("No", ""),

@@ -12,6 +12,7 @@ use crate::{
     terms::DateTime,
     xml::Element,
 };
+use systole_protocol::rpc::details::RoleOrigin;
 
 use super::{cluster_stop, unsupported};
 
@@ -137,8 +138,8 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
         status.term,
         status.index,
     );
-    if let Some(blocker) = status.more["level"]["waits"].as_str() {
-        let (now, supported) = (&status.more["level"]["now"], &status.more["level"]["ours"]);
+    if let Some(blocker) = &status.more.level.waits {
+        let (now, supported) = (status.more.level.now, status.more.level.ours);
         let at = out.find("\n\nMembers:").unwrap_or(out.len());
         out.insert_str(at, &format!("\nLevel: {now} of {supported}: {blocker}"));
     }
@@ -151,9 +152,7 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
             None => "no path known".to_owned(),
         };
         let addresses: Vec<String> = member.addresses.iter().map(ToString::to_string).collect();
-        let votes = status.more["voters"]
-            .as_array()
-            .is_none_or(|voters| voters.iter().any(|id| *id == serde_json::json!(member.id)));
+        let votes = status.more.votes(member.id, true);
         let now = match (member.role.votes(), votes) {
             (true, false) => ", does not vote yet",
             (false, true) => ", still votes",
@@ -186,17 +185,17 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
         }
     }
     for (origin, label) in [
-        ("assigned", "Assigned roles"),
-        ("inherited", "Roles from an earlier release"),
+        (RoleOrigin::Assigned, "Assigned roles"),
+        (RoleOrigin::Inherited, "Roles from an earlier release"),
     ] {
-        let origins = &status.more["role_origins"];
-        let members = (status.members.iter()).filter(|it| origins[it.id.to_string()] == origin);
+        let origins = &status.more.role_origins;
+        let members = (status.members.iter()).filter(|it| origins.get(&it.id) == Some(&origin));
         let names: Vec<&str> = members.map(|it| it.name.as_str()).collect();
         if !names.is_empty() && status.members.len() > 1 {
             out.push_str(&format!("{label}: {}\n", names.join(", ")));
         }
     }
-    if let Some(text) = status.more["two_node"]["text"].as_str() {
+    if let Some(text) = status.more.two_node.as_ref().map(|it| &it.text) {
         out.push_str(&format!("\nTwo nodes: {text}\n"));
     }
     let cib = shell.cib()?;

@@ -45,7 +45,7 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
         existing = Some(shell.session()?.document.clone());
         if let (_, Some(cluster)) = shell.access.whole()? {
             voters = cluster.members.iter().filter(|it| it.role.votes()).count();
-            let is_two_node = cluster.more["two_node"]["on"] == true;
+            let is_two_node = cluster.more.is_two_node_mode();
             membership = Membership::classify(cluster.members.iter(), is_two_node);
             may_combine = true;
         }

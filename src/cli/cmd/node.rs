@@ -201,7 +201,7 @@ fn online(shell: &mut Shell, names: Vec<String>, all: bool) -> Result<(), Failur
     for name in &nodes {
         node::online(&mut *shell.access, name)?;
     }
-    let round = crate::ops::maintenance::recorded_round(&shell.cib()?);
+    let round = crate::ops::maintenance::recorded_round(&shell.cib()?).unwrap_or_default();
     if let Some(name) = round
         .drained_node()
         .filter(|it| nodes.iter().any(|name| name == it))

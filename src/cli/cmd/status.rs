@@ -5,8 +5,6 @@ use std::{
     time::Duration,
 };
 
-use serde_json::json;
-
 use crate::{
     access,
     analysis::{pair, problems, readiness, service, takeover},
@@ -278,14 +276,14 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         lines.extend(full_disk_warning(cluster).map(|text| format!("  * {text}")));
         let watchdog = show::LocalWatchdog::from_status(cluster).and_then(|it| it.problem());
         lines.extend(watchdog.map(|text| format!("  * {text}")));
-        let settings = cluster.more["settings_problem"].as_str();
+        let settings = cluster.more.settings_problem.as_deref();
         lines.extend(settings.map(|why| format!("  * INVALID SETTINGS on this node: {why}")));
-        let restore = cluster.more["refused_restore"].as_str();
+        let restore = cluster.more.refused_restore.as_deref();
         lines.extend(restore.map(|why| format!("  * RESTORE REFUSED on this node: {why}")));
         lines.extend(repeating_actions_warning(cluster).map(|text| format!("  * {text}")));
-        let failure = cluster.more["coordinator"]["plan_failure"].as_str();
+        let failure = cluster.more.coordinator.plan_failure.as_deref();
         lines.extend(failure.map(|why| format!("  * POLICY ENGINE FAILED on this node: {why}")));
-        if cluster.more["quorum_override"] == true {
+        if cluster.more.quorum_override {
             lines.push("  * QUORUM OVERRIDDEN: only this node votes, until a majority is back or it is restarted".into());
         }
         lines.push(format!("  * {}", format_voters(cluster)));
@@ -338,19 +336,18 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
 
 /// Reports the other nodes whose disk hangs or fails.
 fn peer_disk_warnings(cluster: &ClusterStatus) -> impl Iterator<Item = String> {
-    let peers = cluster.more["peers_without_disk"].as_array().into_iter();
-    (peers.flatten().filter_map(|it| it.as_str()))
+    (cluster.more.peers_without_disk.iter())
         .map(|node| format!("DISK FAILS on {node}: it cannot vote; check df -h and dmesg there"))
 }
 
 /// Reports a hung or failing disk on the queried node.
 fn hung_disk_warning(cluster: &ClusterStatus) -> Option<String> {
-    if let Some(error) = cluster.more["disk_error"].as_str() {
+    if let Some(error) = cluster.more.disk_error.as_deref() {
         return Some(format!(
             "DISK FAILS on this node: {error}; its resources keep running; check df -h and dmesg"
         ));
     }
-    let busy_ms = cluster.more["disk_busy_ms"].as_u64()?;
+    let busy_ms = cluster.more.disk_busy_ms;
     (busy_ms > DISK_HANGS_MS).then(|| {
         let busy = crate::terms::span::readable(busy_ms);
         format!("DISK HANGS on this node: a write has been pending for {busy}; check dmesg")
@@ -359,7 +356,7 @@ fn hung_disk_warning(cluster: &ClusterStatus) -> Option<String> {
 
 /// Reports a nearly full disk on the queried node.
 fn full_disk_warning(cluster: &ClusterStatus) -> Option<String> {
-    let free = cluster.more["disk_free_mib"].as_u64()?;
+    let free = cluster.more.disk_free_mib?;
     (free < DISK_FULL_MIB).then(|| {
         format!(
             "DISK FULL on this node: {free} MiB left; when its reserve is used up, the node \
@@ -372,8 +369,8 @@ fn full_disk_warning(cluster: &ClusterStatus) -> Option<String> {
 /// reported if the queried node is not the coordinator. `crm doctor` queries every node.
 fn repeating_actions_warning(cluster: &ClusterStatus) -> Option<String> {
     const SHOWN: usize = 3;
-    let all = cluster.more["coordinator"]["in_vain"].as_array()?;
-    let mut actions: Vec<&str> = all.iter().filter_map(|action| action.as_str()).collect();
+    let all = &cluster.more.coordinator.in_vain;
+    let mut actions: Vec<&str> = all.iter().map(String::as_str).collect();
     actions.truncate(SHOWN);
     let more = match all.len() - actions.len() {
         0 => String::new(),
@@ -391,11 +388,7 @@ fn repeating_actions_warning(cluster: &ClusterStatus) -> Option<String> {
 /// Formats the current voters, which may differ from the configured roles:
 /// `Votes: n1, n2, w1 (witness); learners: n3`.
 fn format_voters(cluster: &ClusterStatus) -> String {
-    let current_voters = cluster.more["voters"].as_array();
-    let is_voter = |member: &Member| match current_voters {
-        Some(voters) => voters.iter().any(|id| *id == json!(member.id)),
-        None => member.role.votes(),
-    };
+    let is_voter = |member: &Member| cluster.more.votes(member.id, member.role.votes());
     let name = |member: &Member| {
         let note = match (member.role, is_voter(member)) {
             (MemberRole::Witness, true) => " (witness)",
@@ -422,11 +415,10 @@ fn format_voters(cluster: &ClusterStatus) -> String {
 /// `Protection: fencing (n1, n2), nothing (n3)`.
 fn protection_summary(cib: &Cib, facts: &Facts) -> Option<String> {
     let all = show::protections(cib, facts);
-    let kinds = ["fencing", "watchdog", "lease", "nothing", "unknown"];
-    let parts = kinds.into_iter().filter_map(|kind| {
+    let parts = show::Mechanism::ALL.into_iter().filter_map(|kind| {
         let names = all.iter().filter(|protection| protection.by == kind);
         let names: Vec<&str> = names.map(|protection| protection.node.as_str()).collect();
-        (!names.is_empty()).then(|| format!("{kind} ({})", names.join(", ")))
+        (!names.is_empty()).then(|| format!("{} ({})", kind.as_str(), names.join(", ")))
     });
     let parts: Vec<String> = parts.collect();
     (!parts.is_empty()).then(|| format!("Protection: {}", parts.join(", ")))
@@ -498,7 +490,8 @@ mod tests {
     fn reports_hung_and_full_disk() {
         let warning_for = |busy_ms: u64| {
             hung_disk_warning(&ClusterStatus {
-                more: json!({ "disk_busy_ms": busy_ms }),
+                more: serde_json::from_value(serde_json::json!({ "disk_busy_ms": busy_ms }))
+                    .expect("a valid status"),
                 ..ClusterStatus::default()
             })
         };
@@ -511,7 +504,8 @@ mod tests {
         assert_eq!(hung_disk_warning(&ClusterStatus::default()), None);
         let warning_for = |free: u64| {
             full_disk_warning(&ClusterStatus {
-                more: json!({ "disk_free_mib": free }),
+                more: serde_json::from_value(serde_json::json!({ "disk_free_mib": free }))
+                    .expect("a valid status"),
                 ..ClusterStatus::default()
             })
         };
@@ -525,7 +519,10 @@ mod tests {
     fn reports_actions_repeating_without_effect() {
         let warning_for = |actions: &[&str]| {
             repeating_actions_warning(&ClusterStatus {
-                more: json!({ "coordinator": { "in_vain": actions } }),
+                more: serde_json::from_value(
+                    serde_json::json!({ "coordinator": { "in_vain": actions } }),
+                )
+                .expect("a valid status"),
                 ..ClusterStatus::default()
             })
         };

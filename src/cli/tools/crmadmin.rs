@@ -180,9 +180,7 @@ fn leader(status: &ClusterStatus) -> Option<&str> {
 
 /// Whether the DC is executing a transition, as far as this node knows.
 fn is_busy(status: &ClusterStatus) -> bool {
-    let busy = status.more.pointer("/coordinator/busy");
-    busy.and_then(serde_json::Value::as_bool)
-        .unwrap_or_default()
+    status.more.coordinator.busy
 }
 
 fn print_dc(tool: &mut Tool, quiet: bool) -> Result<(), Failure> {

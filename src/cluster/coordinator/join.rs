@@ -24,6 +24,7 @@ use crate::cib::{Cib, Command};
 use crate::graph::{Action, NodeRef};
 pub(super) use crate::lifecycle::has_requested_shutdown;
 use crate::seeded::{Bug, seeded};
+use crate::terms::Delegate;
 use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName};
 use crate::xml::Element;
 
@@ -53,13 +54,6 @@ pub(super) enum LossProof {
     /// No proof: the node keeps running without quorum (`ignore`, `freeze`) and cannot be reset.
     Nothing,
 }
-
-/// The value recorded as both proof of loss and fencing delegate when a node was reset by its own
-/// watchdog.
-pub(super) const WATCHDOG_DELEGATE: &str = "watchdog";
-
-/// The fencing delegate recorded when an operator confirmed the loss.
-pub(crate) const OPERATOR_DELEGATE: &str = "a human";
 
 /// Returns how node loss is proven under the given cluster options.
 pub(super) fn cluster_loss_proof(fencing_enabled: bool, no_quorum_policy: &str) -> LossProof {
@@ -367,14 +361,14 @@ pub(super) fn fenced_commands(
     id: &str,
     name: &NodeName,
     incarnation: Option<u64>,
-    delegate: &str,
+    delegate: &Delegate,
 ) -> Vec<Command> {
     let mut state = Element::new("node_state")
         .with("id", id)
         .with("uname", name.as_str())
         .with("crm-debug-origin", "fencing")
         .with("expected", "down")
-        .with("proof", delegate);
+        .with("proof", delegate.encode());
     minority::mark_offline(&mut state);
     if let Some(incarnation) = incarnation {
         state.set("incarnation", &incarnation.to_string());
@@ -445,10 +439,14 @@ pub(super) fn unfenced_commands(
 /// policy engine checks its `node_fenced` attribute instead. The node that hosts its connection may
 /// still have writes pending from before the fencing; those writes must not be applied afterwards.
 /// // rules/input §18.1; ARCHITECTURE.md, promise 4
-pub(super) fn remote_fenced_commands(name: &NodeName, delegate: &str, now_s: i64) -> Vec<Command> {
+pub(super) fn remote_fenced_commands(
+    name: &NodeName,
+    delegate: &Delegate,
+    now_s: i64,
+) -> Vec<Command> {
     let state = remote_down_state(name)
         .with("node_fenced", now_s.to_string())
-        .with("proof", delegate);
+        .with("proof", delegate.encode());
     let mut commands = reset_state_commands(name, state);
     commands.push(super::ownership::release_all(name.as_str()));
     commands

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::graph::{Action, Graph};
+use crate::terms::Delegate;
 use crate::terms::{FenceAction, LeaseExpiryPolicy, NodeId, NodeName, OpKey, Term, TransitionKey};
 
 /// The authority under which this coordinator issues commands.
@@ -113,7 +114,7 @@ pub enum Event {
         /// The graph action.
         key: TransitionKey,
         /// The fencing delegate, or the failure.
-        result: Result<String, FencingFailureReason>,
+        result: Result<Delegate, FencingFailureReason>,
     },
     /// A node was fenced, or an operator confirmed that it is down, without a request from this
     /// coordinator.
@@ -121,7 +122,7 @@ pub enum Event {
         /// The node.
         target: NodeName,
         /// The delegate that fenced the node or confirmed its loss.
-        delegate: String,
+        delegate: Delegate,
     },
     /// An action has completed without leaving an entry in the status section. Either a shutdown
     /// request was delivered, or a resource's history was deleted.

@@ -76,7 +76,7 @@ fn misses(monitor: &OperationCommand, stop: &Invocation) -> bool {
 
 /// Whether the agent is missing or could not be run.
 fn found_no_agent(outcome: &Outcome) -> bool {
-    outcome.status == ExecStatus::NotInstalled || outcome.is_not_run()
+    outcome.status == ExecStatus::NotInstalled || outcome.is_not_run
 }
 
 impl CachedResourceHistory {

@@ -747,7 +747,7 @@ impl Machine {
             return;
         }
         let is_query_or_stop = matches!(command.op.task, Verb::Monitor | Verb::Stop);
-        if outcome.is_not_run() && is_query_or_stop && !command.recurring() {
+        if outcome.is_not_run && is_query_or_stop && !command.recurring() {
             // A failure would stop the resource everywhere, or fence this node. The coordinator
             // repeats the command instead.
             effects.push(withdrawal_report(command.op.clone(), command.key.clone()));

@@ -121,7 +121,7 @@ impl RecurringOp {
     /// that is active or promoted although it should not be is always reported, and an agent that
     /// could not be run never is.
     pub(super) fn tolerates(&mut self, outcome: &Outcome) -> bool {
-        if outcome.is_not_run() {
+        if outcome.is_not_run {
             return true;
         }
         let (expected, rc) = (OcfExit(self.command.key.target_rc), outcome.rc.effective());

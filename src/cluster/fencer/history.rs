@@ -43,10 +43,8 @@ impl History {
             let open = matches!(record.state, State::Querying | State::Executing);
             if open && !present.contains(&record.origin) {
                 record.state = State::Failed;
-                record.reason = Some(format!(
-                    "{} left before the operation completed",
-                    record.origin
-                ));
+                record.reason =
+                    Some(format!("{} left before the operation completed", record.origin).into());
                 record.completed_ms.get_or_insert(now_ms);
                 failed.push(record.clone());
                 self.changes += 1;

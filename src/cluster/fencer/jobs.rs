@@ -253,7 +253,7 @@ impl Jobs {
         if self.cancelled.contains(&(run.op.clone(), run.ask)) {
             return self
                 .results
-                .send(&run.op, run.ask, Err(Failure::withdrawn()), out);
+                .send(&run.op, run.ask, Err(Failure::Withdrawn), out);
         }
         let Some(registered) = self.devices.get(&run.device) else {
             let failure =

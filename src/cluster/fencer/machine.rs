@@ -8,12 +8,13 @@ mod two_node;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::clock::Mono;
+use crate::fencer::Delegate;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Term};
 
 use super::history::History;
 use super::jobs::Jobs;
-use super::operation::{MANUAL_CONFIRMATION_DELEGATE, Operation, TargetConfig, WATCHDOG_DEVICE};
+use super::operation::{Operation, TargetConfig, WATCHDOG_DEVICE};
 use super::step::{Now, StepOutput};
 use super::tool_requests::ToolRequests;
 use super::topology::{self, NodeAttributes};
@@ -400,7 +401,7 @@ impl Machine {
             delay: PriorityDelay::None,
             client,
             allow_self: false,
-            tag: MANUAL_CONFIRMATION_DELEGATE.to_owned(),
+            tag: Delegate::Operator.encode(),
             tolerance_ms: 0,
         };
         let id = self.allocate_op_id();
@@ -560,9 +561,8 @@ impl Machine {
         // An operator may have confirmed the fencing on another node. A confirmation does not apply
         // to an operation that began after it, because the confirmation refers to an earlier loss
         // of the target.
-        let is_manual_confirmation = record.delegate.as_deref()
-            == Some(MANUAL_CONFIRMATION_DELEGATE)
-            && record.state == State::Done;
+        let is_manual_confirmation =
+            record.delegate == Some(Delegate::Operator) && record.state == State::Done;
         for op in self
             .operations
             .iter_mut()
@@ -607,10 +607,10 @@ impl Machine {
                     %node,
                     %operation,
                     action = %op.request.action,
-                    delegate = outcome.delegate.as_deref().unwrap_or("none"),
+                    delegate = outcome.delegate.as_ref().map(Delegate::name).unwrap_or("none"),
                     "fencing operation succeeded for node {node}"
                 ),
-                Err(reason) if reason.is_withdrawn() => {
+                Err(reason @ Failure::Withdrawn) => {
                     tracing::info!(%node, %operation, "{reason}");
                 }
                 Err(reason) => {

@@ -32,10 +32,11 @@ pub use systole_protocol::fencer::{NAME, SBD_AGENT, agent};
 use systole_protocol::fencer::{device, sbd_check, topology};
 
 pub use machine::Machine;
-pub use operation::{MANUAL_CONFIRMATION_DELEGATE, WATCHDOG_AGENT};
+pub use operation::WATCHDOG_AGENT;
 pub use order::FencingOrder;
 pub(crate) use race::RaceDelay;
 pub use step::Now;
+pub use systole_protocol::fencer::{Delegate, Reason};
 pub use types::{
     Action, AgentRun, Capability, Command, Device, DeviceCall, DeviceQuery, DeviceRunRequest,
     DeviceVerb, Effect, Event, Failure, FenceAgentFeatures, FencerIncarnation, FencerResponse,

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 
 use crate::clock::Mono;
 use crate::terms::{NodeName, RscId, Term};
+use systole_protocol::fencer::Delegate;
 
 use self::execution::{DevicePlan, RunningStep};
 use self::logged::Order;
@@ -27,7 +28,7 @@ use super::types::{
     Request, State,
 };
 use super::watchdog::WatchdogWait;
-pub use systole_protocol::fencer::{MANUAL_CONFIRMATION_DELEGATE, WATCHDOG_AGENT};
+pub use systole_protocol::fencer::WATCHDOG_AGENT;
 
 /// The built-in device: the node's own watchdog.
 pub(super) const WATCHDOG_DEVICE: &str = "watchdog";
@@ -211,7 +212,7 @@ impl Operation {
         }
         match response {
             FencerResponse::Ran(Ok(())) => self.on_step_done(),
-            FencerResponse::Ran(Err(failure)) if failure.is_withdrawn() => self.on_step_cancelled(),
+            FencerResponse::Ran(Err(Failure::Withdrawn)) => self.on_step_cancelled(),
             FencerResponse::Ran(Err(failure)) => self.on_step_failed(failure.clone()),
             FencerResponse::OldTerm(newest) => self.fail_for_stale_term(*newest),
             FencerResponse::Capable(..) => {}
@@ -254,7 +255,7 @@ impl Operation {
 
     /// Completes the operation on an operator's confirmation.
     pub(super) fn on_manual_confirmation(&mut self) {
-        self.succeed(Some(MANUAL_CONFIRMATION_DELEGATE.to_owned()));
+        self.succeed(Some(Delegate::Operator));
     }
 
     /// Handles [`super::Event::TargetRestarted`].
@@ -304,7 +305,7 @@ impl Operation {
             // Only the peer that was asked to run the device knows whether the agent has started,
             // so the step ends when that peer responds.
             Phase::Running { .. } => self.poll_running_step(now, out),
-            _ => self.fail(Failure::withdrawn()),
+            _ => self.fail(Failure::Withdrawn),
         }
     }
 
@@ -376,7 +377,7 @@ impl Operation {
             delegate: end.and_then(|end| end.delegate.clone()),
             completed_ms: end.map(|_| now.wall_ms),
             state,
-            reason: end.and_then(|end| end.result.as_ref().err().map(ToString::to_string)),
+            reason: end.and_then(|end| end.result.as_ref().err().map(Into::into)),
         }
     }
 
@@ -410,7 +411,7 @@ impl Operation {
         }
     }
 
-    fn succeed(&mut self, delegate: Option<String>) {
+    fn succeed(&mut self, delegate: Option<Delegate>) {
         let result = Ok(());
         self.end(Outcome { delegate, result });
     }

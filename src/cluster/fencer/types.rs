@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::log::LogWrite;
 pub use crate::terms::FenceAction as Action;
 use crate::terms::{Disks, NodeName, RscId, Term};
+use systole_protocol::fencer::Delegate;
 pub use systole_protocol::fencer::{
     AgentRun, Capability, Device, Failure, FenceAgentFeatures, FencerToolRequest, Level,
     LevelTarget, OpId, PriorityDelay, Record, Reply, State, Target,
@@ -145,8 +146,8 @@ pub enum FencerResponse {
 /// The result of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// The delegate: a node, or `a human` for a manual confirmation.
-    pub delegate: Option<String>,
+    /// Who has fenced the node.
+    pub delegate: Option<Delegate>,
     /// Success, or the failure.
     pub result: Result<(), Failure>,
 }
@@ -161,7 +162,7 @@ impl Outcome {
 
     /// Whether an operator's confirmation has ended the operation.
     pub fn is_manual_confirmation(&self) -> bool {
-        self.delegate.as_deref() == Some(super::MANUAL_CONFIRMATION_DELEGATE)
+        self.delegate == Some(Delegate::Operator)
     }
 }
 

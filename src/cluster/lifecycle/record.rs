@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{RECORD_TAG, has_requested_shutdown, is_in_service, joined_incarnation};
 use crate::cib::{Cib, Command};
+use crate::terms::Delegate;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
@@ -78,7 +79,7 @@ pub struct Proof {
     /// The incarnation that had joined before the fencing began.
     pub incarnation: Option<u64>,
     /// Who has fenced the node or confirmed its loss.
-    pub delegate: String,
+    pub delegate: Delegate,
 }
 
 impl Proof {
@@ -179,8 +180,9 @@ impl Record {
                 .with("request", id)
                 .with_some("node-id", node.map(|it| it.to_string()))
         });
-        let proofs = (self.proofs.iter())
-            .map(|it| entry("proof", it.node, it.incarnation).with("delegate", &it.delegate));
+        let proofs = (self.proofs.iter()).map(|it| {
+            entry("proof", it.node, it.incarnation).with("delegate", it.delegate.encode())
+        });
         let element = Element::new(RECORD_TAG)
             .with_some("ends-quorum", self.ends_quorum.then_some("true"))
             .with_children(

@@ -5,6 +5,7 @@ use crate::cib::Cib;
 use crate::coordinator::{self, FencingFailureReason, PeerLiveness};
 use crate::executor::{self, PendingWriteMode};
 use crate::fencer;
+use crate::fencer::Delegate;
 use crate::graph::Task;
 use crate::policy::EffectiveOptions;
 use crate::presence::{LeaseSnapshot, PeerState, Startup};
@@ -125,7 +126,7 @@ pub(crate) fn fencing_result_event(
     let key = request.tag.parse::<TransitionKey>().ok()?;
     let result = match outcome.result {
         Err(_) if seeded(Bug::FenceFailureIsSuccess) => Ok("nobody".into()),
-        Ok(()) => Ok(outcome.delegate.unwrap_or_else(|| "a fence device".into())),
+        Ok(()) => Ok(outcome.delegate.unwrap_or(Delegate::Device)),
         Err(reason @ fencer::Failure::NoDevice(_)) => {
             Err(FencingFailureReason::NoDevice(reason.to_string()))
         }

@@ -5,6 +5,7 @@
 use crate::cib::Cib;
 use crate::coordinator;
 use crate::coordinator::ownership::{self, LeaseExpiryAction};
+use crate::fencer::Delegate;
 use crate::fencer::{self, RaceDelay};
 use crate::graph::{Action, Graph, Task};
 use crate::policy::{self, EffectiveOptions, facts::Facts};
@@ -253,16 +254,12 @@ pub fn raft_fencing_result(
 ) -> Option<(u64, Result<String, String>, bool)> {
     let number = request.tag.strip_prefix(RAFT_FENCING_CLIENT)?;
     let number = number.strip_prefix('-')?.parse().ok()?;
-    let delegate = outcome.delegate.as_deref();
+    let delegate = outcome.delegate.clone().unwrap_or(Delegate::Device);
     let result = match &outcome.result {
-        Ok(()) => Ok(delegate.unwrap_or("a fence device").to_owned()),
+        Ok(()) => Ok(delegate.encode()),
         Err(reason) => Err(reason.to_string()),
     };
-    Some((
-        number,
-        result,
-        delegate == Some(fencer::MANUAL_CONFIRMATION_DELEGATE),
-    ))
+    Some((number, result, delegate == Delegate::Operator))
 }
 
 /// Whether this node keeps its resources running without a lease. It does so while it is unknown

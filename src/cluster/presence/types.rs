@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+pub use systole_protocol::presence::PeerState;
 
 use super::quorum_lease::{VoterConfigId, VoterRecord};
 use crate::clock::Mono;
@@ -232,29 +233,6 @@ pub struct ShortLease {
     pub ms: u64,
     /// How long after the last renewal all of these addresses have ended.
     pub ended_after_ms: u64,
-}
-
-/// A node's state according to the leader.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PeerState {
-    /// The node sends heartbeats.
-    Alive {
-        /// Changes when the node's daemon restarts or loses its lease.
-        incarnation: u64,
-    },
-    /// The node has missed a few heartbeats. Only reversible actions may follow.
-    Suspect {
-        /// False if this daemon has never seen the node.
-        heard: bool,
-    },
-    /// The node has been unresponsive for the loss timeout, and a majority refuses it. It can now
-    /// be fenced. Its resources may still be running.
-    Lost {
-        /// False if this daemon has never seen the node, which may just be starting late.
-        heard: bool,
-    },
-    /// The node's lease and stop deadline have passed, so it has stopped its resources.
-    Expired,
 }
 
 /// A snapshot of lease and peer state, for status and metrics.

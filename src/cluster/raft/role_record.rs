@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+pub use systole_protocol::rpc::details::RoleOrigin;
 
 use super::state::State;
 use crate::cib::Command;
@@ -25,29 +25,6 @@ const MEMBER_TAG: &str = "member_role";
 const MEMBER_PREFIX: &str = "member-role-";
 const TOKEN_TAG: &str = "voter_token";
 const TOKEN_PREFIX: &str = "voter-token-";
-
-/// Who decides a member's role.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RoleOrigin {
-    /// The cluster makes the member a voter or a learner.
-    Automatic,
-    /// An operator has assigned the role, and the cluster never changes it.
-    Assigned,
-    /// An earlier release has admitted the member, and did not record the origin. The role changes
-    /// only to replace a voter after `voter-replace-after`.
-    Inherited,
-}
-
-impl RoleOrigin {
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Automatic => "automatic",
-            Self::Assigned => "assigned",
-            Self::Inherited => "inherited",
-        }
-    }
-}
 
 impl State {
     /// Returns who decides the member's role.

@@ -244,7 +244,7 @@ impl CommonAdminHandler {
                 node: it.node.clone(),
                 comment: it.comment.clone(),
             }),
-            more: serde_json::Value::Null,
+            more: Default::default(),
         }
     }
 

@@ -7,6 +7,7 @@
 mod agent;
 mod comparison;
 mod date;
+mod delegate;
 mod disks;
 pub mod encoding;
 mod exit;
@@ -22,6 +23,7 @@ mod verb;
 pub use agent::{AgentName, Standard};
 pub use comparison::Comparison;
 pub use date::{DateTime, Duration, Fields, InvalidDate};
+pub use delegate::Delegate;
 pub use disks::Disks;
 pub use exit::{CrmExit, ExecStatus, OcfExit};
 pub use fence::FenceAction;

@@ -41,6 +41,8 @@ mod sysrq;
 mod watch;
 mod watchdog;
 
+pub(crate) use watchdog::watched_disks;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

@@ -254,7 +254,7 @@ mod tests {
     fn is_fenceable(guard_client: &GuardClient) -> bool {
         guard_client
             .watchdog()
-            .is_some_and(|status| status.watched_disks().is_ok())
+            .is_some_and(|status| crate::guard::watched_disks(&status).is_ok())
     }
 
     #[test]

@@ -9,7 +9,6 @@
 //!                          a majority heard from it  ──┴─► + msgwait - watchdog timeout: keepalives end
 //! ```
 
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::clock::Mono;
@@ -72,21 +71,7 @@ pub(crate) fn decide_reaction(mailbox: &Mailbox, predates_boot: bool) -> SlotRea
     }
 }
 
-/// The guard's status of a shared disk.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SharedDisk {
-    /// Device path.
-    pub device: String,
-    /// The UUID in the disk's header.
-    pub uuid: Option<Uuid>,
-    /// Time after which the sender assumes that a poison pill has taken effect, in milliseconds; 0
-    /// if not yet known.
-    pub msgwait_ms: u64,
-    /// Whether this node's slot on the disk was read recently.
-    pub is_read: bool,
-    /// The error from the last attempt to read the slot, if it failed.
-    pub why: Option<String>,
-}
+pub use crate::rpc::details::SharedDisk;
 
 /// Returns the disks through which a node with a watchdog timeout of `timeout_ms` can be fenced, or
 /// the reason why it cannot.

@@ -12,11 +12,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use watchdog_device::OptionFlags;
 
 use super::sbd_poller::{self, SbdSlots, SlotPollers};
-use super::sbd_state::{SbdState, SelfFenceAction, SharedDisk, fenceable_disks};
+use super::sbd_state::{SbdState, SelfFenceAction, fenceable_disks};
 use super::sysrq::Sysrq;
 use super::{GuardClient, sysrq};
 use crate::cib::{Cib, config::options};
@@ -37,37 +36,11 @@ pub struct WatchdogSettings {
     pub slots: SbdSlots,
 }
 
-/// The watchdog status that the guard reports.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WatchdogStatus {
-    /// Device path.
-    pub device: String,
-    /// The identity string of the driver.
-    pub identity: String,
-    /// Time without a keepalive after which the machine is reset; 0 if the watchdog is not armed.
-    pub timeout_ms: u64,
-    /// Number of keepalives sent after more than half of the timeout.
-    pub near_misses: u64,
-    /// Longest interval between two keepalives.
-    pub longest_gap_ms: u64,
-    /// The reason why the watchdog is not armed; `None` if it is armed.
-    pub why: Option<String>,
-    /// A regular file stands in for the device.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_test_file: bool,
-    /// The shared disks that this node polls for poison pills.
-    #[serde(default)]
-    pub disks: Vec<SharedDisk>,
-}
+pub use crate::rpc::details::WatchdogStatus;
 
-impl WatchdogStatus {
-    /// Returns the shared disks through which this node can be fenced with a poison pill.
-    ///
-    /// # Errors
-    /// The reason why it cannot be fenced through them.
-    pub fn watched_disks(&self) -> Result<Disks, String> {
-        fenceable_disks(&self.disks, self.timeout_ms)
-    }
+/// Returns the shared disks through which a node can be fenced with a poison pill, or why it cannot.
+pub(crate) fn watched_disks(status: &WatchdogStatus) -> Result<Disks, String> {
+    fenceable_disks(&status.disks, status.timeout_ms)
 }
 
 /// What the configured path refers to.
@@ -510,7 +483,7 @@ impl CachedWatchdogStatus {
         let fenceable = self
             .status
             .as_ref()
-            .and_then(|status| status.watched_disks().ok());
+            .and_then(|status| crate::guard::watched_disks(status).ok());
         fenceable.unwrap_or(Disks::NONE)
     }
 

@@ -42,7 +42,7 @@ async fn measure(raft: Raft, meter: Arc<Mutex<OutageMeter>>) {
     let mut states = raft.watch();
     while states.changed().await.is_ok() {
         let (cib, now) = (states.borrow_and_update().cib.clone(), Mono::now());
-        let Some(turn) = recorded_round(&cib).turn else {
+        let Some(turn) = recorded_round(&cib).ok().and_then(|it| it.turn) else {
             // A drain begins with the write of its turn, so this must be short.
             sleep(Duration::from_millis(10)).await;
             continue;
@@ -68,14 +68,14 @@ impl Keeper {
         let mut states = self.raft.watch();
         loop {
             let cib = states.borrow_and_update().cib.clone();
-            let round = recorded_round(&cib);
-            if !round.is_active() && update_command(&cib, &round).is_none() {
+            let has_work = |it: &Round| it.is_active() || update_command(&cib, it).is_some();
+            let Some(round) = recorded_round(&cib).ok().filter(has_work) else {
                 if states.changed().await.is_err() {
                     return;
                 }
                 sleep(PAUSE).await;
                 continue;
-            }
+            };
             let began = Instant::now();
             let step = spawn_blocking(move || {
                 if let Err(failure) = self.step(round) {
@@ -113,7 +113,7 @@ impl Keeper {
         let Some(cluster) = cluster.filter(|it| it.quorate) else {
             return Ok(());
         };
-        let old = recorded_round(&cib);
+        let old = recorded_round(&cib)?;
         let mut round = old.clone();
         self.update_own_part(&mut round);
         if round == old && cluster.leader == Some(cluster.me) {

@@ -33,7 +33,7 @@ pub(super) fn update<T>(
     loop {
         let written = match access.cib() {
             Ok(cib) => {
-                let mut round = recorded_round(&cib);
+                let mut round = recorded_round(&cib)?;
                 let result = change(&mut round)?;
                 write_round(access, &cib, &round).map(|()| result)
             }
@@ -170,7 +170,7 @@ impl<'a> Session<'a> {
         let waiting = InterruptibleWait::begin();
         let (mut last_step, mut deadline) = (None, Mono::now().plus(self.request.timeout_ms));
         loop {
-            match self.access.cib().map(|cib| recorded_round(&cib)) {
+            match self.access.cib().and_then(|cib| recorded_round(&cib)) {
                 Ok(round) => {
                     if let Some(result) = outcome(&round) {
                         return Ok(result);

@@ -95,7 +95,7 @@ fn show_status(daemon: &mut dyn Access) -> Result<String, Failure> {
         let message = "this node has no quorum, so its record of the round may be outdated";
         return Err(Failure::new(CrmExit::QUORUM, message));
     }
-    let round = recorded_round(&cib);
+    let round = recorded_round(&cib)?;
     let lines = round.describe();
     let with_lines = |first: String| [vec![first], lines.clone()].concat().join("\n");
     match &round.halt {

@@ -10,7 +10,8 @@ use tokio::time::timeout;
 use super::Service;
 use crate::cib::Command;
 use crate::cib::status::node_state::{NodeState, OFF_INCARNATION_ATTRIBUTE};
-use crate::fencer::{self, FencingOrder, MANUAL_CONFIRMATION_DELEGATE};
+use crate::fencer::Delegate;
+use crate::fencer::{self, FencingOrder};
 use crate::lifecycle::{
     FencingRequest, Hold, Proof, Record, Transition, is_awaited, joined_incarnation,
 };
@@ -86,7 +87,7 @@ impl LoggedFencing {
     }
 
     /// Writes the result: the delegate if this request has fenced the target.
-    pub(crate) async fn end(self, raft: &Raft, delegate: Option<String>) {
+    pub(crate) async fn end(self, raft: &Raft, delegate: Option<Delegate>) {
         let proof = delegate.map(|delegate| Proof {
             node: self.request.target,
             incarnation: self.target_incarnation,
@@ -111,7 +112,7 @@ pub(crate) async fn write_confirmation(
     let proof = Proof {
         node,
         incarnation,
-        delegate: MANUAL_CONFIRMATION_DELEGATE.into(),
+        delegate: Delegate::Operator,
     };
     let response = propose_transition(raft, &Transition::Confirm(proof.clone())).await;
     let response = response.map_err(write_failure)?;
@@ -205,9 +206,9 @@ impl Service {
             let has_failed = !matches!(result, Ok(()) | Err(fencer::Failure::TimedOut(_)));
             let _ = reply.send(result);
             if let Some(logged) = logged {
-                let delegate = delegate.unwrap_or_else(|| "a fence device".into());
+                let delegate = delegate.unwrap_or(Delegate::Device);
                 // A confirmation is a transition of its own.
-                let is_proof = is_proof && delegate != MANUAL_CONFIRMATION_DELEGATE;
+                let is_proof = is_proof && delegate != Delegate::Operator;
                 if has_failed {
                     logged.note_off(&raft, false).await;
                 }

@@ -1,7 +1,8 @@
 //! Adds the daemon's local state, which Raft does not know, to the cluster status.
 
-use std::collections::BTreeSet;
-
+use crate::rpc::details::{
+    Coordinator, Executor, Fencing, Lease, Levels, LocalStatus, Peer, TwoNodes, UnresponsivePeer,
+};
 use systole_admin::analysis::pair;
 
 use super::Service;
@@ -12,7 +13,7 @@ use crate::rpc::ClusterStatus;
 impl Service {
     /// Describes the state of two-node mode, or gives a hint if the cluster has two voters and the
     /// mode is off.
-    fn two_node_status(&self) -> Option<serde_json::Value> {
+    fn two_node_status(&self) -> Option<TwoNodes> {
         let state = self.raft.local();
         let votes: Vec<_> = state.members.values().filter(|m| m.role.votes()).collect();
         let hint = "with two voters and no witness, the loss of either stops the cluster: add a third \
@@ -21,21 +22,33 @@ impl Service {
         match self.raft.two_node() {
             Some(now) => {
                 let text = now.text(self.member_name(now.peer).as_str());
-                Some(serde_json::json!({ "on": true, "now": now, "text": text }))
+                Some(TwoNodes {
+                    on: true,
+                    now: Some(now),
+                    text,
+                })
             }
             None if votes.len() == 2 && votes.iter().all(|m| m.role.runs_resources()) => {
-                Some(serde_json::json!({ "on": state.two_node, "text": hint }))
+                Some(TwoNodes {
+                    on: state.two_node,
+                    now: None,
+                    text: hint.to_owned(),
+                })
             }
             None => None,
         }
     }
 
     /// Returns the cluster level and, while it is below this release's, what raises it.
-    fn level_status(&self) -> serde_json::Value {
+    fn level_status(&self) -> Levels {
         let state = self.raft.local();
         let waits = (!state.has_current_level())
             .then_some("start this release on a majority of the voters; the leader then raises it");
-        serde_json::json!({ "now": state.level(), "ours": Level::MAX_SUPPORTED, "waits": waits })
+        Levels {
+            now: state.level().0,
+            ours: Level::MAX_SUPPORTED.0,
+            waits: waits.map(str::to_owned),
+        }
     }
 
     /// Adds the state of the lease, the coordinator and the executor.
@@ -44,9 +57,11 @@ impl Service {
         let peers: Vec<_> = view
             .peers
             .iter()
-            .map(
-                |(id, state, ms)| serde_json::json!({"id": id, "state": state, "heard_ms_ago": ms}),
-            )
+            .map(|&(id, state, heard_ms_ago)| Peer {
+                id,
+                state,
+                heard_ms_ago,
+            })
             .collect();
         let running: Vec<_> = self
             .executor
@@ -60,7 +75,10 @@ impl Service {
             .lease_ends
             .iter()
             .filter(|(id, _)| view.unheard.contains(id))
-            .map(|(id, end)| serde_json::json!({"id": id, "lease_left_ms": end.since(now)}))
+            .map(|(id, end)| UnresponsivePeer {
+                id: *id,
+                lease_left_ms: end.since(now),
+            })
             .collect();
         let suspension = self
             .shared
@@ -69,45 +87,52 @@ impl Service {
             .expect("lock is not poisoned")
             .clone();
         status.quorate = view.held;
-        status.more = serde_json::json!({
-            "alone": self.is_isolated(),
-            "lease": {
-                "held": view.held,
-                "left_ms": view.left_ms,
-                "near_misses": view.near_misses,
-                "longest_pause_ms": view.longest_pause_ms,
+        status.more = LocalStatus {
+            alone: self.is_isolated(),
+            lease: Lease {
+                held: view.held,
+                left_ms: view.left_ms,
+                near_misses: view.near_misses,
+                longest_pause_ms: view.longest_pause_ms,
             },
-            "peers": peers,
-            "unresponsive": unresponsive,
-            "coordinator": {
-                "busy": coordinator.busy,
-                "transition": coordinator.transition,
-                "in_flight": coordinator.in_flight,
-                "in_vain": coordinator.repeating_actions,
-                "plan_failure": coordinator.plan_failure,
+            peers,
+            unresponsive,
+            coordinator: Coordinator {
+                busy: coordinator.busy,
+                transition: coordinator.transition,
+                in_flight: coordinator.in_flight,
+                in_vain: coordinator.repeating_actions,
+                plan_failure: coordinator.plan_failure,
             },
-            "timing": self.timing,
-            "suspended": suspension.map(|(addresses, _)| addresses),
-            "executor": { "running": running },
-            "leaving": self.shutdown_handle.wait_reason(),
-            "disk_busy_ms": self.raft.disk_busy_ms(),
-            "disk_error": crate::progress::disk_failure(&self.raft),
-            "peers_without_disk": crate::progress::peers_without_disk(&self.raft, &self.presence),
-            "leaderless_ms": crate::progress::leaderless_ms(&self.presence),
-            "disk_free_mib": crate::diagnostics::free_mib(self.executor.agent_environment()),
-            "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
-            "settings_problem": crate::settings::last_problem(),
-            "refused_restore": crate::cib_files::REFUSED_RESTORE.get(),
-            "two_node": self.two_node_status(),
-            "pair_mode": pair::is_enabled(&self.raft.local().cib),
-            "quorum_override": crate::raft::is_quorum_overridden(&self.raft),
-            "level": self.level_status(),
-            "voters": self.raft.voters().into_iter().flatten().collect::<BTreeSet<_>>(),
-            "role_origins": self.raft.local().role_origins(),
-            "fencing": { "history": *self.fencer.history() },
-            "version": env!("CARGO_PKG_VERSION"),
-            "protocol": crate::rpc::PROTOCOL,
-            "pid": std::process::id(),
-        });
+            timing: Some(self.timing),
+            suspended: suspension.map(|(addresses, _)| addresses),
+            executor: Executor { running },
+            leaving: self.shutdown_handle.wait_reason(),
+            disk_busy_ms: self.raft.disk_busy_ms(),
+            disk_error: crate::progress::disk_failure(&self.raft),
+            peers_without_disk: crate::progress::peers_without_disk(&self.raft, &self.presence),
+            leaderless_ms: crate::progress::leaderless_ms(&self.presence),
+            disk_free_mib: crate::diagnostics::free_mib(self.executor.agent_environment()),
+            watchdog: self
+                .shared
+                .watchdog
+                .lock()
+                .expect("lock is not poisoned")
+                .clone(),
+            settings_problem: crate::settings::last_problem(),
+            refused_restore: crate::cib_files::REFUSED_RESTORE.get().cloned(),
+            two_node: self.two_node_status(),
+            pair_mode: pair::is_enabled(&self.raft.local().cib),
+            quorum_override: crate::raft::is_quorum_overridden(&self.raft),
+            level: self.level_status(),
+            voters: Some(self.raft.voters().into_iter().flatten().collect()),
+            role_origins: self.raft.local().role_origins(),
+            fencing: Fencing {
+                history: self.fencer.history().to_vec(),
+            },
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            protocol: crate::rpc::PROTOCOL,
+            pid: Some(std::process::id()),
+        };
     }
 }

@@ -196,7 +196,7 @@ impl<'a> DaemonProcess<'a> {
 fn query_wait_reason(socket: &Path) -> String {
     match rpc::call_blocking(socket, &AdminRequest::Status, REQUEST_TIMEOUT) {
         Ok(AdminResponse::Status(status)) => {
-            let text = status.more["leaving"].as_str();
+            let text = status.more.leaving.as_deref();
             text.unwrap_or("the daemon is about to exit").to_owned()
         }
         Ok(_) => "the daemon is about to exit".to_owned(),

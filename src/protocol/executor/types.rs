@@ -61,6 +61,7 @@ impl fmt::Debug for Invocation {
 
 /// The result of an agent run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Outcome {
     /// The execution status.
     pub status: ExecStatus,
@@ -72,21 +73,36 @@ pub struct Outcome {
     pub run_ms: u64,
     /// Whether the run was killed at the executor's request.
     pub killed: bool,
+    /// Whether the agent could not be run, which says nothing about the resource.
+    #[serde(skip)]
+    pub is_not_run: bool,
 }
 
-/// Begins the exit reason of an operation whose agent could not be run.
+/// Begins the reason if the agent could not be run. 0.3.0 knows no other encoding.
 const NOT_RUN_PREFIX: &str = "could not run the agent: ";
+
+impl Serialize for Outcome {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Outcome {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut outcome = Self::deserialize(deserializer)?;
+        outcome.is_not_run = outcome.status == ExecStatus::Error
+            && (outcome.reason.as_ref()).is_some_and(|it| it.starts_with(NOT_RUN_PREFIX));
+        Ok(outcome)
+    }
+}
 
 impl Outcome {
     /// Returns the outcome of an agent that is installed, but could not be run.
-    pub fn not_run(rc: OcfExit, cause: impl std::fmt::Display) -> Self {
-        Self::failed(ExecStatus::Error, rc, format!("{NOT_RUN_PREFIX}{cause}"))
-    }
-
-    /// Whether the agent could not be run, which says nothing about the resource.
-    pub fn is_not_run(&self) -> bool {
-        let reason = self.reason.as_deref().unwrap_or_default();
-        self.status == ExecStatus::Error && reason.starts_with(NOT_RUN_PREFIX)
+    pub fn not_run(rc: OcfExit, cause: impl fmt::Display) -> Self {
+        Self {
+            is_not_run: true,
+            ..Self::failed(ExecStatus::Error, rc, format!("{NOT_RUN_PREFIX}{cause}"))
+        }
     }
 
     /// Returns the outcome of an agent that exited normally.
@@ -97,6 +113,7 @@ impl Outcome {
             reason: None,
             run_ms: 0,
             killed: false,
+            is_not_run: false,
         }
     }
 
@@ -108,6 +125,7 @@ impl Outcome {
             reason: Some(reason.into()),
             run_ms: 0,
             killed: false,
+            is_not_run: false,
         }
     }
 }

@@ -7,13 +7,15 @@
 pub mod agent;
 pub mod config;
 pub mod device;
+mod reason;
 pub mod sbd_check;
 pub mod topology;
 mod types;
 
+pub use crate::terms::Delegate;
+pub use reason::Reason;
 pub use sbd_check::AGENT as SBD_AGENT;
 pub use types::{
     Action, AgentRun, Capability, Device, Failure, FenceAgentFeatures, FencerToolRequest, Level,
-    LevelTarget, MANUAL_CONFIRMATION_DELEGATE, NAME, OpId, PriorityDelay, Record, Reply, State,
-    Target, WATCHDOG_AGENT,
+    LevelTarget, NAME, OpId, PriorityDelay, Record, Reply, State, Target, WATCHDOG_AGENT,
 };

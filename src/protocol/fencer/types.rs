@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::{Delegate, Reason};
+
 pub use crate::terms::FenceAction as Action;
 use crate::terms::{Disks, NodeName, RscId, Term};
 
@@ -12,9 +14,6 @@ pub const NAME: &str = "fencer";
 
 /// The watchdog device's agent name. No such executable exists. // rules/cluster §16.9
 pub const WATCHDOG_AGENT: &str = "fence_watchdog";
-
-/// The delegate of a manually confirmed operation.
-pub const MANUAL_CONFIRMATION_DELEGATE: &str = "a human";
 
 /// The request's `priority-fencing-delay`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +68,7 @@ pub struct Capability {
 /// Why fencing failed. After a timeout the node's state is unknown, so a timeout never counts as
 /// success.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(remote = "Self")]
 pub enum Failure {
     /// No node has a device for the target.
     #[error("no fence device can fence '{0}': configure one whose pcmk_host_list names it")]
@@ -96,23 +96,40 @@ pub enum Failure {
     /// A secret that the device needs is missing.
     #[error("parameter '{0}' refers to a secret which is not on this node")]
     NoSecret(String),
+    /// The request was withdrawn before it affected the node.
+    #[error("{}", Reason::Withdrawn)]
+    Withdrawn,
 }
 
-impl Failure {
-    /// Returns the failure of a request that was withdrawn before a device ran.
-    pub fn withdrawn() -> Self {
-        Self::Failed(WITHDRAWN_REASON.to_owned())
-    }
-
-    /// Whether the operation was cancelled by `Event::Withdraw` before it affected the node.
-    pub fn is_withdrawn(&self) -> bool {
-        matches!(self, Self::Failed(text) if text == WITHDRAWN_REASON)
+/// 0.3.0 knows a withdrawal only by its text.
+impl Serialize for Failure {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Withdrawn => Self::serialize(&Self::Failed(self.to_string()), serializer),
+            other => Self::serialize(other, serializer),
+        }
     }
 }
 
-/// The failure reason of a withdrawn operation. It is a string because older peers could not decode
-/// a new [`Failure`] variant.
-const WITHDRAWN_REASON: &str = "the fencing request was withdrawn before a device ran";
+impl<'de> Deserialize<'de> for Failure {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(match Self::deserialize(deserializer)? {
+            Self::Failed(text) if Reason::from(text.as_str()) == Reason::Withdrawn => {
+                Self::Withdrawn
+            }
+            other => other,
+        })
+    }
+}
+
+impl From<&Failure> for Reason {
+    fn from(failure: &Failure) -> Self {
+        match failure {
+            Failure::Withdrawn => Self::Withdrawn,
+            other => Self::Other(other.to_string()),
+        }
+    }
+}
 
 /// One entry of the history. // rules/cluster §16.11
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,19 +145,19 @@ pub struct Record {
     /// The requester.
     pub client: String,
     /// The delegate that performed the fencing.
-    pub delegate: Option<String>,
+    pub delegate: Option<Delegate>,
     /// Completion time, as Unix time in milliseconds.
     pub completed_ms: Option<i64>,
     /// The operation's state.
     pub state: State,
     /// Why it failed.
-    pub reason: Option<String>,
+    pub reason: Option<Reason>,
 }
 
 impl Record {
     /// Whether the operation was withdrawn before a device ran.
     pub fn is_withdrawn(&self) -> bool {
-        self.reason.as_deref() == Some(WITHDRAWN_REASON)
+        self.reason == Some(Reason::Withdrawn)
     }
 }
 

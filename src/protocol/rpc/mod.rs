@@ -10,6 +10,8 @@ mod calls;
 mod cluster_request;
 mod connection_limit;
 pub mod convert;
+#[doc(hidden)]
+pub mod details;
 mod excerpt;
 mod health_report;
 mod impersonation;

@@ -230,8 +230,9 @@ pub struct ClusterStatus {
     /// The unconfirmed change, if any.
     #[serde(default)]
     pub trial: Option<UnconfirmedChangeInfo>,
-    /// Additional daemon-specific status.
-    pub more: serde_json::Value,
+    /// The responding daemon's own state.
+    #[serde(deserialize_with = "super::details::LocalStatus::read")]
+    pub more: super::details::LocalStatus,
 }
 
 /// A member's certificate.

@@ -110,7 +110,7 @@ impl SnapshotAccess {
     pub(super) fn restrict_to(&mut self, readable_cib: Cib) {
         self.cib = readable_cib;
         self.is_partial = true;
-        self.status.more = Value::Null;
+        self.status.more = Default::default();
         if let Some(trial) = &mut self.status.trial {
             trial.comment.clear();
         }

@@ -340,9 +340,9 @@ fn render_services(locale: Locale, dashboard: &ClusterDashboard) -> Html {
 /// Renders how a node would be stopped if it were lost. The text of `crm status`, "fenced by pdu",
 /// would read as the node's state here.
 pub(super) fn render_protection(locale: Locale, protection: &Protection) -> Html {
-    match protection.text.strip_prefix("fenced by ") {
-        Some(devices) => locale.fence_device(&isolated_name(devices)),
-        None => crm_message(&protection.text),
+    match protection.devices.is_empty() {
+        false => locale.fence_device(&isolated_name(&protection.devices.join(", "))),
+        true => crm_message(&protection.text),
     }
 }
 

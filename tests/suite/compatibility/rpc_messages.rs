@@ -2,7 +2,7 @@
 //! upgrades.
 //!
 //! `rpc_messages.txt` was generated from the type definitions and serde attributes in the sources
-//! of e8396a7, and ea75f568 sends the same.
+//! of e8396a7, and ea75f568 sends the same. `more` has the keys of 0.3.0.
 //! Every variant of every nested type occurs at least once, and every optional field
 //! both with a value and as `null`. A line is `KIND JSON`; the kinds `PeerCall/NAME` and
 //! `AdminCall/NAME` are responses to named calls. The join messages have private types and are

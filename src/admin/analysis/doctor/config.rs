@@ -83,7 +83,9 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     let is_multi_node = cluster_node_names(input).len() > 1;
     let protections = show::protections(input.cib, input.facts);
-    let by_watchdogs = protections.iter().all(|it| it.by == "watchdog");
+    let by_watchdogs = protections
+        .iter()
+        .all(|it| it.by == crate::show::Mechanism::Watchdog);
     if is_multi_node && !options.fencing_enabled && !by_watchdogs {
         let (what, command) = describe_disabled_fencing(input);
         found.push(Finding {
@@ -91,10 +93,12 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
             kind: "no-fencing",
             object: "stonith-enabled".into(),
             what,
-            why: match input.cluster.is_some_and(|it| it.more["two_node"]["on"] == true) {
+            why: match input.cluster.is_some_and(|it| it.more.is_two_node_mode()) {
                 true => "In two-node mode, a failover then waits for `crm cluster confirm-off`.",
-                false => "A hung node cannot be proven dead: recovery waits for its run lease to \
-                          expire, and shared data is not protected.",
+                false => {
+                    "A hung node cannot be proven dead: recovery waits for its run lease to \
+                          expire, and shared data is not protected."
+                }
             },
             command: command.into(),
         });
@@ -109,7 +113,9 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
             command: "crm configure primitive fence1 stonith:AGENT params ...".into(),
         });
     } else if is_multi_node && options.fencing_enabled {
-        let unprotected = protections.iter().filter(|it| it.by == "nothing");
+        let unprotected = protections
+            .iter()
+            .filter(|it| it.by == crate::show::Mechanism::Nothing);
         let unprotected =
             unprotected.filter(|it| super::sbd::unmonitored_sbd_device(input, &it.node).is_none());
         found.extend(unprotected.map(|it| Finding {
@@ -182,7 +188,7 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
             },
         });
     }
-    let round = crate::ops::maintenance::recorded_round(input.cib);
+    let round = crate::ops::maintenance::recorded_round(input.cib).unwrap_or_default();
     for node in input.facts.nodes.iter() {
         if node.online && (node.standby || node.maintenance) {
             let (what, subcommand) = if node.standby {

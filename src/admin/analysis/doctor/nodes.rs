@@ -92,7 +92,7 @@ fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
             "If it fails, the other nodes lose quorum and stop.",
         ),
         2 => (
-            match cluster.more["two_node"]["on"] == true {
+            match cluster.more.is_two_node_mode() {
                 true => Severity::Note,
                 false => Severity::Warning,
             },

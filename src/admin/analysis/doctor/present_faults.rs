@@ -25,13 +25,13 @@ fn witness_disks(input: &DoctorInput<'_>) -> Vec<Finding> {
     let Some(cluster) = input.cluster else {
         return Vec::new();
     };
-    let failed = cluster.more["peers_without_disk"].as_array();
+    let failed = &cluster.more.peers_without_disk;
     let witnesses = cluster
         .members
         .iter()
         .filter(|it| !it.role.runs_resources());
     (witnesses.map(|it| it.name.as_str()))
-        .filter(|name| failed.is_some_and(|all| all.iter().any(|it| it == name)))
+        .filter(|name| failed.iter().any(|it| it == name))
         .map(|name| Finding {
             severity: Severity::Danger,
             kind: "witness-disk",
@@ -54,7 +54,7 @@ fn lost_quorum(input: &DoctorInput<'_>) -> Option<Finding> {
                 .any(|it| it.name == *name && it.silent.is_none())
         });
     let (all, names) = (present.len() + absent.len(), absent.join(", "));
-    let last_resort = match cluster.more["two_node"]["on"] == true {
+    let last_resort = match cluster.more.is_two_node_mode() {
         true => format!("if it is certainly off: crm node clearstate {names}"),
         false => "only if they are off for good: systole force-quorum".to_owned(),
     };

@@ -312,7 +312,8 @@ fn reports_ineffective_watchdog_and_timeout_below_msgwait() {
         let cluster = ClusterStatus {
             me: NodeId(1),
             members: vec![member(1), member(2)],
-            more: json!({ "watchdog": watchdog }),
+            more: serde_json::from_value(serde_json::json!({ "watchdog": watchdog }))
+                .expect("a valid status"),
             ..ClusterStatus::default()
         };
         let found = run_doctor(&cib("", device, ""), Some(&cluster), &[]);

@@ -182,7 +182,9 @@ fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>,
             "{name} is in standby because of a failure (on-fail=standby)."
         ));
         "standby"
-    } else if it.standby && recorded_round(&context.cib).drained_node() == Some(name) {
+    } else if it.standby
+        && recorded_round(&context.cib).is_ok_and(|it| it.drained_node() == Some(name))
+    {
         sentences.push(format!(
             "{name} is in standby for `systole maintain`. `systole maintain --status` shows why."
         ));

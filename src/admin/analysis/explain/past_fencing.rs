@@ -1,12 +1,13 @@
 //! When, by whom and why a node was last fenced.
 
 use super::{ExplainContext, fencing};
+use crate::fencer::Delegate;
 use crate::{
     access::Access,
     analysis::events::{ClusterEventKind, load_daemon_events},
     cib::Cib,
     clock,
-    fencer::{Action, MANUAL_CONFIRMATION_DELEGATE, State},
+    fencer::{Action, State},
     ops::{cluster::cluster_status, transition_archive},
     rpc::Paths,
     show::FencingHistoryView,
@@ -30,8 +31,12 @@ pub(super) fn describe(access: &mut dyn Access, node: &str) -> Option<Vec<String
     let record = done.max_by_key(|it| it.completed_ms)?;
     let at_s = Some(record.completed_ms? / 1000).filter(|it| clock::wall_s() - it < RELEVANT_S)?;
     let (at, client, origin) = (DateTime::from_epoch(at_s), &record.client, &record.origin);
-    let delegate = record.delegate.as_deref().unwrap_or(origin.as_str());
-    if delegate == MANUAL_CONFIRMATION_DELEGATE {
+    let delegate = record
+        .delegate
+        .as_ref()
+        .map(Delegate::name)
+        .unwrap_or(origin.as_str());
+    if record.delegate == Some(Delegate::Operator) {
         return Some(vec![format!(
             "At {at}, {client} on {origin} confirmed that it was off."
         )]);

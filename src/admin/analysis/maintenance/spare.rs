@@ -16,8 +16,8 @@ impl Survey<'_> {
 
     /// Returns why the node must not shut down: quorum or a service would not survive that.
     pub fn shutdown_obstacle(&self, node: &str) -> Option<String> {
-        let phase = self.cluster.more["two_node"]["now"]["phase"].as_str();
-        if phase.is_some_and(|it| it != "together") {
+        let now = (self.cluster.more.two_node.as_ref()).and_then(|it| it.now.as_ref());
+        if now.is_some_and(|it| it.phase != systole_protocol::two_node::Phase::Together) {
             return Some("the two nodes do not both vote yet".into());
         }
         match shutdown_risk_of(self.cib, self.cluster, node) {

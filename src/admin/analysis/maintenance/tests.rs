@@ -95,7 +95,7 @@ impl Cluster {
     }
 
     fn round(&self) -> Round {
-        recorded_round(&self.cib.0)
+        recorded_round(&self.cib.0).unwrap()
     }
 
     fn change(&mut self, change: impl FnOnce(&mut Round)) {
@@ -122,7 +122,7 @@ impl Cluster {
         let status = ClusterStatus {
             quorate: true,
             members: NODES.into_iter().zip(1..).map(member).collect(),
-            more: json!({}),
+            more: serde_json::from_value(serde_json::json!({})).expect("a valid status"),
             ..ClusterStatus::default()
         };
         for _ in 0..steps {

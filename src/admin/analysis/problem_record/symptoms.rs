@@ -65,7 +65,7 @@ impl Observation {
         for top in &facts.top {
             this.add_service(&facts, *top, &services);
         }
-        if let Some(turn) = recorded_round(cib).turn {
+        if let Some(turn) = recorded_round(cib).ok().and_then(|it| it.turn) {
             this.excuse_turn(&facts, &services, &turn.request.node);
         }
         let blocked = services

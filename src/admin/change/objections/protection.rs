@@ -33,7 +33,7 @@ pub(super) fn two_voters(
     let [a, b] = voters[..] else { return None };
     let new = Cib::new(new.clone());
     let options = clock::effective_options(&new);
-    let is_fragile = view.status.more["two_node"]["on"] == false
+    let is_fragile = view.status.more.lacks_two_node_mode()
         && options.boolean(AUTOMATIC_OPTION)
         && !options.runs_without_quorum()
         && !enters_two_node_mode(&new, [&a.name, &b.name]);

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::fencer::Delegate;
 use crate::{
     cib::{
         Cib,
@@ -82,9 +83,13 @@ impl ExternalNotifier {
 
     fn call_for_fencing(&self, record: &Record) -> std::io::Result<Option<String>> {
         let done = record.state == State::Done;
-        let by = record.delegate.as_deref().unwrap_or("nobody");
+        let by = record
+            .delegate
+            .as_ref()
+            .map(Delegate::name)
+            .unwrap_or("nobody");
         let result = match &record.reason {
-            Some(reason) if !done => reason.as_str(),
+            Some(reason) if !done => reason.text(),
             _ if done => CrmExit::OK.text(),
             _ => CrmExit::ERROR.text(),
         };

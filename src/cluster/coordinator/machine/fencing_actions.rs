@@ -13,6 +13,7 @@ use crate::coordinator::types::{Effect, FencingFailureReason};
 use crate::graph::{Action, Task};
 use crate::lifecycle::Proof;
 use crate::seeded::{Bug, seeded};
+use crate::terms::Delegate;
 use crate::terms::{FenceAction, NodeName, TransitionKey};
 
 /// How long the coordinator waits for another node to take over leadership when the coordinator's
@@ -166,12 +167,12 @@ impl CoordinatorMachine {
     pub(super) fn withdraw_superseded_fencing(
         &mut self,
         node: &NodeName,
-        delegate: &str,
+        delegate: &Delegate,
         effects: &mut Vec<Effect>,
     ) {
         effects.push(Effect::WithdrawFencing(node.clone()));
         // An operator confirms because the device hangs, so its result is not awaited.
-        if delegate == join::OPERATOR_DELEGATE {
+        if *delegate == Delegate::Operator {
             let own = (self.in_flight()).filter(|(_, it)| fenced_node(it) == Some(node));
             for at in own.map(|(at, _)| at).collect::<Vec<_>>() {
                 self.fail(at);
@@ -238,7 +239,7 @@ impl CoordinatorMachine {
         &mut self,
         now: Mono,
         key: &TransitionKey,
-        result: Result<String, FencingFailureReason>,
+        result: Result<Delegate, FencingFailureReason>,
         effects: &mut Vec<Effect>,
     ) {
         let Some((at, action)) = self.find_in_flight(key) else {

@@ -16,6 +16,7 @@ use crate::cib::status::node_state::BOOT_ID_ATTRIBUTE;
 use crate::clock::Mono;
 use crate::coordinator::{join, ownership};
 use crate::lifecycle::{Proof, joined_incarnation};
+use crate::terms::Delegate;
 use crate::terms::{NodeId, NodeName};
 
 /// A node that has not rebooted and outlives its fencing by this long was not reset by it.
@@ -51,10 +52,10 @@ impl CoordinatorMachine {
         now: Mono,
         name: &NodeName,
         requested: FencingTarget,
-        delegate: String,
+        delegate: Delegate,
     ) {
         let current = self.fencing_target(name);
-        let by_device = ![join::WATCHDOG_DELEGATE, join::OPERATOR_DELEGATE].contains(&&*delegate);
+        let by_device = !matches!(delegate, Delegate::Watchdog | Delegate::Operator);
         let cover = match requested.recorded_boot.zip(current.recorded_boot) {
             Some((earlier, later)) if earlier != later => Cover::UnusedBoot,
             Some(_) if by_device && requested.ends_boot && current.ends_boot => {

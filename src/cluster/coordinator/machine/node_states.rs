@@ -15,6 +15,22 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{LeaseExpiryPolicy, NodeId, NodeName};
 use crate::xml::Element;
 
+/// What proves a loss without a fence device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Expiry {
+    Lease,
+    Watchdog,
+}
+
+impl Expiry {
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Lease => "lease",
+            Self::Watchdog => "watchdog",
+        }
+    }
+}
+
 impl CoordinatorMachine {
     /// Updates every `node_state` that differs from the failure detector's view.
     pub(super) fn reconcile_members(&mut self, now: Mono, effects: &mut Vec<Effect>) {
@@ -49,9 +65,9 @@ impl CoordinatorMachine {
                 let has_watchdog = expiry_policy.is_some_and(|it| it.watchdog_ms > 0);
                 let proven = (loss_proof == LossProof::Lease && peer == PeerLiveness::Expired)
                     .then_some(if has_watchdog {
-                        join::WATCHDOG_DELEGATE
+                        Expiry::Watchdog
                     } else {
-                        "lease"
+                        Expiry::Lease
                     });
                 self.update_node_state(id, desired, proven, effects);
             } else if matches!(desired, DesiredMembership::Online(_))
@@ -69,24 +85,24 @@ impl CoordinatorMachine {
         &mut self,
         id: NodeId,
         desired: DesiredMembership,
-        proven: Option<&str>,
+        proven: Option<Expiry>,
         effects: &mut Vec<Effect>,
     ) {
         let (name, state) = (self.membership.name_of(id), join::state_of(&self.cib, id));
         let change = (!join::matches_desired(desired, state, None))
-            .then(|| describe_change(&name, desired, state, proven));
+            .then(|| describe_change(&name, desired, state, proven.map(Expiry::as_str)));
         let Some(mut commands) = join::membership_commands(
             &self.cib,
             id,
             &name,
             desired,
-            (self.expiry_policy_of(id), proven),
+            (self.expiry_policy_of(id), proven.map(Expiry::as_str)),
             self.keeps_attributes(id) && !seeded(Bug::AttributesDropped),
             self.now_s,
         ) else {
             return;
         };
-        if proven == Some(join::WATCHDOG_DELEGATE) {
+        if proven == Some(Expiry::Watchdog) {
             commands.extend(ownership::releases_proven_by_watchdog(
                 &self.cib,
                 &id.to_string(),

@@ -6,10 +6,10 @@ use super::fencing_actions::fenced_node;
 use super::proof::ProofSource;
 use super::writes::WritePurpose;
 use crate::clock::Mono;
-use crate::coordinator::join;
 use crate::coordinator::types::{Effect, PeerLiveness};
 use crate::graph::{Action, ActionKind};
 use crate::lifecycle::{FencingRequest, Hold, Proof, Record, Transition as Lifecycle};
+use crate::terms::Delegate;
 
 impl CoordinatorMachine {
     /// Enters proofs in the `node_state`s, and ends the requests that will get no result.
@@ -51,7 +51,7 @@ impl CoordinatorMachine {
             (request.target == proof.node && target.recorded_incarnation == proof.incarnation)
                 .then_some(target)
         });
-        if let Some(target) = held.filter(|_| proof.delegate != join::OPERATOR_DELEGATE) {
+        if let Some(target) = held.filter(|_| proof.delegate != Delegate::Operator) {
             let name = self.membership.name_of(proof.node);
             self.note_late_fencing(now, &name, target, proof.delegate.clone());
         }

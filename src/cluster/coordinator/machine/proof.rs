@@ -11,6 +11,7 @@ use crate::coordinator::types::Effect;
 use crate::coordinator::{join, ownership};
 use crate::lifecycle::{Proof, Transition as Lifecycle, joined_incarnation};
 use crate::seeded::{Bug, seeded};
+use crate::terms::Delegate;
 use crate::terms::{NodeId, NodeName};
 use crate::xml::Element;
 
@@ -37,7 +38,7 @@ impl CoordinatorMachine {
     pub(super) fn on_fencing_notice(
         &mut self,
         target: &NodeName,
-        delegate: String,
+        delegate: Delegate,
         effects: &mut Vec<Effect>,
     ) {
         if !self.is_leader() {
@@ -158,12 +159,12 @@ impl CoordinatorMachine {
     /// confirmation clears that boot id.
     fn release_commands(&self, proof: &Proof) -> Vec<Command> {
         let node_id = proof.node.to_string();
-        if proof.delegate == join::WATCHDOG_DELEGATE {
+        if proof.delegate == Delegate::Watchdog {
             return ownership::releases_proven_by_watchdog(&self.cib, &node_id);
         }
         let mut commands = vec![ownership::release_all(&node_id)];
         let state = join::state_of(&self.cib, proof.node);
-        let boot = match proof.delegate == join::OPERATOR_DELEGATE {
+        let boot = match proof.delegate == Delegate::Operator {
             true => state
                 .filter(|state| state.has(FENCED_BOOT_ID_ATTRIBUTE))
                 .map(|_| ""),
@@ -197,6 +198,6 @@ impl CoordinatorMachine {
     }
 }
 
-pub(super) fn fenced_message(node: &NodeName, delegate: &str) -> Effect {
+pub(super) fn fenced_message(node: &NodeName, delegate: &Delegate) -> Effect {
     Effect::Log(format!("{node} has been fenced by {delegate}"))
 }

@@ -71,7 +71,7 @@ impl InheritedResources {
     /// make it count as active twice, so that a mere reload restarted it on its healthy node.
     pub(super) fn excuse_probe(&self, command: &OperationCommand, outcome: Outcome) -> Outcome {
         let is_probe = command.op.task == Verb::Monitor && !command.recurring();
-        let says_nothing = outcome.is_not_run()
+        let says_nothing = outcome.is_not_run
             || outcome.status == ExecStatus::TimedOut
             || outcome.status == ExecStatus::Done && outcome.rc == OcfExit::ERROR;
         match is_probe && says_nothing && self.stopped.contains(&command.op.rsc) {

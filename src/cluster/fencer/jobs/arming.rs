@@ -83,7 +83,7 @@ impl Jobs {
                 })
         };
         for job in Vec::from_iter(self.jobs.extract_if(.., is_refused)) {
-            self.finish(now, job, Err(Failure::withdrawn()), "", out);
+            self.finish(now, job, Err(Failure::Withdrawn), "", out);
         }
     }
 

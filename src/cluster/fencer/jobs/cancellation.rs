@@ -72,8 +72,7 @@ impl Jobs {
         self.jobs.retain_mut(|job| match &job.kind {
             JobKind::Fence { op, request_id, .. } if op == operation && *request_id == request => {
                 if job.run.is_none() {
-                    self.results
-                        .send(op, request, Err(Failure::withdrawn()), out);
+                    self.results.send(op, request, Err(Failure::Withdrawn), out);
                 }
                 job.attempts_left = 1;
                 job.run.is_some()

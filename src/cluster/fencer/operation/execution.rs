@@ -14,6 +14,7 @@ use crate::fencer::types::{
 };
 use crate::fencer::watchdog::WatchdogWait;
 use crate::terms::{NodeName, RscId};
+use systole_protocol::fencer::Delegate;
 
 const ALL_NODES_FAILED_REASON: &str = "All nodes failed, or are unable, to fence target";
 const ALL_LEVELS_FAILED_REASON: &str = "All topology levels failed";
@@ -192,7 +193,7 @@ impl Operation {
         if self.is_cancelling() || self.is_withdrawn && self.plan.is_level_done() {
             // If a device failed before the withdrawal, report that failure instead.
             let failure = self.plan.last_failure.take();
-            return self.fail(failure.unwrap_or_else(Failure::withdrawn));
+            return self.fail(failure.unwrap_or(Failure::Withdrawn));
         }
         let Some(topology) = &mut self.plan.topology else {
             return match self.select_peer(None) {
@@ -311,7 +312,7 @@ impl Operation {
             return;
         };
         if self.is_withdrawn || matches!(self.order, Order::Logged(_)) {
-            return self.fail(Failure::withdrawn());
+            return self.fail(Failure::Withdrawn);
         }
         // A new request was merged into the operation while the cancellation was in transit.
         self.plan.delay = self.request.delay;
@@ -352,7 +353,7 @@ impl Operation {
 
     fn succeed_if_level_is_done(&mut self) {
         if self.plan.is_level_done() {
-            self.succeed(self.plan.delegate.as_ref().map(ToString::to_string));
+            self.succeed(self.plan.delegate.clone().map(Delegate::Node));
         }
     }
 

@@ -75,7 +75,7 @@ impl Operation {
             return;
         };
         match (log.require(now, &entry).0, &mut self.order) {
-            (EntryState::Refused, Order::Logged(_)) => self.fail(Failure::withdrawn()),
+            (EntryState::Refused, Order::Logged(_)) => self.fail(Failure::Withdrawn),
             (decided, Order::Logged(state)) => *state = decided,
             (_, Order::Local | Order::Joined) => {}
         }

@@ -10,6 +10,7 @@ use crate::fencer::types::{
 };
 use crate::fencer::watchdog::{WatchdogProgress, WatchdogWait};
 use crate::terms::NodeName;
+use systole_protocol::fencer::Delegate;
 
 /// The exchange with a target that has a watchdog.
 #[derive(Debug)]
@@ -65,7 +66,7 @@ impl Operation {
                 self.plan.delegate = None;
                 match deadline.filter(|_| !self.plan.is_level_done()) {
                     Some(deadline) => self.phase = Phase::Selecting { deadline },
-                    None => self.succeed(Some(WATCHDOG_DEVICE.to_owned())),
+                    None => self.succeed(Some(Delegate::Watchdog)),
                 }
             }
             WatchdogProgress::StillRenewing => self.fail(Failure::Failed(format!(

@@ -10,6 +10,7 @@ use crate::cib::Cib;
 use crate::cib::status::node_state::NodeState;
 use crate::coordinator;
 use crate::degradation::Degradation;
+use crate::fencer::Delegate;
 use crate::fencer::{self, FencingOrder};
 use crate::node::{convert, devices, two_node};
 use crate::presence::PeerState;
@@ -235,7 +236,7 @@ impl Machine {
             && record.client != convert::COORDINATOR_CLIENT
             && self.proof_order(now, &record.target) == FencingOrder::Local
         {
-            let by = record.delegate.unwrap_or_else(|| "a fence device".into());
+            let by = record.delegate.unwrap_or(Delegate::Device);
             let target = record.target;
             let event = coordinator::Event::FencingNotice {
                 target,

@@ -4,9 +4,9 @@
 use super::{Effect, Machine, Now};
 use crate::coordinator;
 use crate::fencer;
+use crate::fencer::Delegate;
 use crate::node::two_node;
 use crate::raft::TwoNodeRequest;
-use crate::raft::two_node::PeerDownProof;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
@@ -150,13 +150,13 @@ impl Machine {
         // A shutdown notice gives up a vote, and proves nothing about resources that no shutdown
         // stops. The policy then treats the peer like any lost node.
         if !is_down
-            && loss.by == PeerDownProof::Left.actor()
+            && Delegate::from(loss.by.as_str()) == Delegate::Shutdown
             && two_node::owns_unmanaged_resource(&self.cib, loss.peer)
         {
             return;
         }
         if !is_down {
-            let (target, by) = (member.name.clone(), loss.by.clone());
+            let (target, by) = (member.name.clone(), loss.by.as_str().into());
             effects.push(Effect::Coordinator(coordinator::Event::FencingNotice {
                 target,
                 delegate: by,

@@ -91,7 +91,10 @@ impl World {
         let status = ClusterStatus {
             quorate: true,
             members: state.members.values().cloned().collect(),
-            more: serde_json::json!({ "two_node": { "on": state.two_node } }),
+            more: serde_json::from_value(
+                serde_json::json!({ "two_node": { "on": state.two_node } }),
+            )
+            .expect("a valid status"),
             ..ClusterStatus::default()
         };
         View(InMemoryCib(state.cib.clone()), status)

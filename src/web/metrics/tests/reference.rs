@@ -82,7 +82,8 @@ fn status() -> ClusterStatus {
             until_s: 0,
             outdated: false,
         }],
-        more: json!({"watchdog": {"timeout_ms": 5000}}),
+        more: serde_json::from_value(serde_json::json!({"watchdog": {"timeout_ms": 5000}}))
+            .expect("a valid status"),
         ..ClusterStatus::default()
     }
 }

@@ -304,7 +304,7 @@ fn fenced_node_that_is_not_a_member_is_not_recorded_as_remote() {
     w.lead();
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 7, &[])]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
-    let result = Ok("h1".to_owned());
+    let result = Ok("h1".into());
     w.step(Event::FencingResult { key, result });
     assert_eq!(w.state("7", "expected").as_deref(), Some("down"));
     assert_eq!(w.state("h7", "remote_node"), None);

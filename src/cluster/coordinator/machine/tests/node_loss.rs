@@ -125,7 +125,7 @@ fn fabric_fencing_locks_out_a_node_that_has_lost_its_unfencing_attribute() {
     let complete = |w: &mut World, action| {
         w.plan(vec![action]);
         let (key, _) = w.fenced.pop().expect("a request");
-        let result = Ok("h1".to_owned());
+        let result = Ok("h1".into());
         w.step(Event::FencingResult { key, result });
     };
     w.settle();
@@ -159,7 +159,7 @@ fn restarted_daemon_does_not_join_while_its_fabric_fencing_is_being_recorded() {
     let (key, _) = w.fenced.pop().expect("fencing was requested");
 
     w.delayed_writes = Some(Vec::new());
-    let result = Ok("h1".to_owned());
+    let result = Ok("h1".into());
     w.step(Event::FencingResult { key, result });
     w.step(Event::Peer(
         NodeId(2),
@@ -195,7 +195,7 @@ fn node_that_is_fabric_fenced_after_its_shutdown_is_locked_out() {
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
-    let result = Ok("h1".to_owned());
+    let result = Ok("h1".into());
     w.step(Event::FencingResult { key, result });
     assert_eq!(w.state("2", FENCED_BOOT_ID_ATTRIBUTE).as_deref(), Some("5"));
 }
@@ -217,7 +217,7 @@ fn leader_that_loses_its_majority_withdraws_its_fencing() {
 fn fencing_that_has_succeeded_is_not_withdrawn() {
     let (mut w, key) = World::fencing_h2();
     w.delayed_writes = Some(Vec::new());
-    let result = Ok("h1".to_owned());
+    let result = Ok("h1".into());
     w.step(Event::FencingResult { key, result });
     let (event, mut effects) = (
         Event::Authority(CommandAuthority::None, w.cib.clone()),
@@ -530,7 +530,7 @@ fn manual_fencing_confirmation_is_proof() {
     w.lead();
     w.plan(vec![]);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
-    let by = || "a human".to_owned();
+    let by = || crate::terms::Delegate::Operator;
     w.step(Event::FencingNotice {
         target: "h2".into(),
         delegate: by(),

@@ -134,7 +134,7 @@ fn fenced_remote_node_is_marked_and_its_history_cleared() {
     w.plan(vec![fence]);
     let (key, target) = w.fenced[0].clone();
     assert_eq!(target, "r");
-    let result = Ok("power".to_owned());
+    let result = Ok("power".into());
     w.step(Event::FencingResult { key, result });
     assert_eq!(w.state("r", "node_fenced").as_deref(), Some("1700000000"));
     assert_eq!(w.state("r", "connection").as_deref(), Some(""));

@@ -3,6 +3,7 @@
 use super::*;
 use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
 use crate::coordinator::{Startup, TimeWithoutLease};
+use crate::terms::Delegate;
 
 const H2: NodeId = NodeId(2);
 const STOPS: ExpiryCommitment = ExpiryCommitment {
@@ -156,7 +157,7 @@ fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
             "{:?}",
             w.messages
         );
-        let (target, by) = ("h2".into(), join::OPERATOR_DELEGATE.into());
+        let (target, by) = ("h2".into(), Delegate::Operator);
         w.step(Event::FencingNotice {
             target,
             delegate: by,
@@ -374,7 +375,7 @@ fn missing_node_without_ownership_entries_or_promise_is_lost_only_after_a_confir
     let proof = crate::lifecycle::Proof {
         node: H2,
         incarnation: Some(20),
-        delegate: join::OPERATOR_DELEGATE.into(),
+        delegate: Delegate::Operator,
     };
     w.write(&crate::lifecycle::Transition::Confirm(proof).command());
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
