@@ -1,6 +1,7 @@
 //! Validation before a write: unknown agents, missing or unknown agent parameters, unknown nodes
 //! and invalid option values.
 
+mod ineffective;
 pub mod settings;
 mod spelling;
 mod unique;
@@ -67,7 +68,23 @@ pub fn validate_load(old: &Element, new: &Element, is_import: bool) -> Vec<Valid
     let describe = |agent: &AgentName| AgentDescription::query(agent).ok();
     let duplicates = unique::find_duplicates(new, &changed, &describe).into_iter();
     findings.extend(duplicates.map(ValidationFinding::warning));
+    let section = |root| Element::descend(root, &["configuration", "constraints"]);
+    if section(old) != section(new) {
+        let mut added = constraint_warnings(new);
+        if !added.is_empty() {
+            let existing = constraint_warnings(old);
+            added.retain(|it| !existing.contains(it));
+        }
+        findings.extend(added.into_iter().map(ValidationFinding::warning));
+    }
     findings
+}
+
+/// Returns what the policy engine would ignore in the constraints.
+fn constraint_warnings(root: &Element) -> Vec<String> {
+    let facts = facts_of(&Cib::new(root.clone()));
+    let warnings = constraints::read(&facts, &upgrade::to_current_syntax(root)).warnings;
+    warnings.into_iter().map(|it| it.text).collect()
 }
 
 /// Validates the whole CIB and includes the policy engine's warnings. If `lines` is set, findings
@@ -91,6 +108,7 @@ pub fn validate_all(root: &Element, lines: bool) -> Vec<ValidationFinding> {
             .iter()
             .map(|warning| ValidationFinding::warning(warning.text.clone())),
     );
+    findings.extend((constraint_warnings(root).into_iter()).map(ValidationFinding::warning));
     findings
 }
 
@@ -299,6 +317,8 @@ fn collect_findings(
     };
     let is_live = root.child("status").is_some_and(Element::has_children);
     check_options(is_live, configuration, changed, &mut found);
+    let ineffective = ineffective::find(configuration, changed).into_iter();
+    found.extend(ineffective.map(ValidationFinding::warning));
     let resources = configuration.child("resources");
     // Build the lookup tables once, because a large file has many primitives.
     let templates = resources.into_iter().flat_map(Element::children);

@@ -107,6 +107,9 @@ pub fn load(
     }
     keep_drain(session, &old);
     let mut notes = Vec::from_iter(keep_unmentioned(session, &old, mode, live));
+    if matches!(text.language, InputFormat::Xml) && source.contains("<lifetime") {
+        notes.extend(dropped_lifetimes(source));
+    }
     if !non_members.is_empty() {
         let non_members = non_members.join(", ");
         notes.push(format!(
@@ -268,6 +271,16 @@ fn is_non_member_node(object: &Object, known: &[String]) -> bool {
 
 fn names_of(objects: impl Iterator<Item = Object>) -> Vec<String> {
     objects.map(|object| object.id().to_owned()).collect()
+}
+
+/// Names the constraints whose lifetime the upgrade drops, as Pacemaker 3 does.
+fn dropped_lifetimes(source: &str) -> Vec<String> {
+    let root = parse(source, &Limits::CIB).ok();
+    let all = root.iter().flat_map(Element::descendants);
+    all.filter(|it| !it.is("rsc_location") && it.child("lifetime").is_some())
+        .filter_map(Element::id)
+        .map(|id| format!("{id}: its lifetime has no effect; the constraint always applies"))
+        .collect()
 }
 
 /// Parses the document. A complete CIB with an older schema is upgraded to the latest one.
