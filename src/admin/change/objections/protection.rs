@@ -59,10 +59,13 @@ pub(super) fn end_of_recovery(old: &Element, new: &Element) -> Option<Objection>
         return None;
     }
     let [before, after] = [old, new].map(|it| facts_of(&Cib::new(it.clone())));
-    let is_stuck = |it: &Facts| it.options.fencing_enabled && !it.fence_device_known;
+    // The facts also count a deleted device that still has a history.
+    let is_stuck = |it: &Facts, cib| {
+        it.options.fencing_enabled && !it.options.have_watchdog && devices(cib) == 0
+    };
     let has_service = (before.rscs.iter())
         .any(|it| it.is_primitive() && !it.flags.fence_device && !it.active.is_empty());
-    (has_service && is_stuck(&after) && !is_stuck(&before)).then(|| {
+    (has_service && is_stuck(&after, new) && !is_stuck(&before, old)).then(|| {
         unprotected(
             "fencing would be on without a fence device, so the running services could be neither \
              recovered nor stopped",
