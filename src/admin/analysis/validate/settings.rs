@@ -245,9 +245,16 @@ fn check_parameters(configuration: &Element, resources: &Element, found: &mut Ve
             primitive.parameters,
         );
         let is_unit = ["systemd", "service"].contains(&primitive.agent.class.as_str());
-        // Clones may divide the nodes between them.
-        let unit = (is_unit && !cloned.contains(id)).then(|| unit_name(&primitive.agent.kind));
-        if let Some((unit, other)) = unit.and_then(|it| Some((it.clone(), units.insert(it, id)?))) {
+        let unit = is_unit.then(|| unit_name(&primitive.agent.kind));
+        let rival = unit.and_then(|unit| {
+            let others: &mut Vec<&str> = units.entry(unit.clone()).or_default();
+            // Clones may divide the nodes between them.
+            let is_rival = |other: &&str| !(cloned.contains(id) && cloned.contains(other));
+            let other = others.iter().copied().find(is_rival);
+            others.push(id);
+            Some((unit, other?))
+        });
+        if let Some((unit, other)) = rival {
             found.push(InvalidSetting {
                 is_in_schema: false,
                 is_guess: false,
