@@ -11,6 +11,9 @@ use crate::{
 
 use super::{agent_state, object::is_resource};
 
+/// The sections whose settings can be holds.
+const SECTIONS: [&str; 2] = ["crm_config", "rsc_defaults"];
+
 /// Whether this setting of a resource, a node or the cluster is a hold.
 fn is_hold(name: &str, value: &str) -> bool {
     match name {
@@ -34,12 +37,18 @@ pub enum Author {
 
 /// Copies the holds of the configuration `old` into `new`. Returns a note that names them.
 pub fn keep(new: &mut Element, old: &Element, author: Author, now_s: i64) -> Option<String> {
-    let owners = nodes_and_resources(old).chain(old.child("crm_config"));
+    let owners =
+        nodes_and_resources(old).chain(old.children().filter(|it| SECTIONS.contains(&it.tag())));
     let has_hold = |it: &&Element| pairs(it).any(|(name, value)| is_hold(name, value));
     let held = BTreeMap::from_iter(owners.filter(has_hold).map(|it| ((it.tag(), name(it)), it)));
     let mut kept = Vec::new();
     if !held.is_empty() {
-        new.child_or_new("crm_config");
+        for section in SECTIONS
+            .into_iter()
+            .filter(|it| held.contains_key(&(*it, "")))
+        {
+            new.child_or_new(section);
+        }
         keep_settings(new, &held, author, &mut kept);
     }
     for constraint in old
@@ -54,13 +63,13 @@ pub fn keep(new: &mut Element, old: &Element, author: Author, now_s: i64) -> Opt
             continue;
         };
         let constraints = new.child_or_new("constraints");
-        if constraints
-            .child_by_id(constraint.tag(), &held.id)
-            .is_none()
-        {
-            constraints.push(constraint.clone());
-            kept.push(held.id);
+        let same = (constraints.children_mut()).find(|it| it.id() == constraint.id());
+        match same {
+            Some(it) if author == Author::User || it == constraint => continue,
+            Some(it) => *it = constraint.clone(),
+            None => constraints.push(constraint.clone()),
         }
+        kept.push(held.id);
     }
     (!kept.is_empty()).then(|| {
         format!(
@@ -81,7 +90,7 @@ fn keep_settings(
             "crm_config" => "cluster_property_set",
             "node" => "instance_attributes",
             "nodes" | "resources" => "",
-            tag if is_resource(tag) => "meta_attributes",
+            tag if is_resource(tag) || tag == "rsc_defaults" => "meta_attributes",
             _ => continue,
         };
         let id = name(owner).to_owned();
@@ -96,13 +105,38 @@ fn keep_settings(
             for set in (owner.children_mut()).filter(|it| it.is(tag) && author == Author::History) {
                 set.retain_children(|it| !is_overruled(it));
             }
-            let names = keep_pairs(owner, old, tag, is_hold).into_iter();
+            let names = keep_pairs(owner, old, tag, is_hold);
+            drop_overrides(owner, old, &names);
+            let names = names.into_iter();
             kept.extend(names.map(|it| match id.as_str() {
                 "" => it,
                 id => format!("{it} of {id}"),
             }));
         }
         keep_settings(owner, held, author, kept);
+    }
+}
+
+/// Removes the new settings of members that would override the kept holds of their group or clone.
+fn drop_overrides(parent: &mut Element, old: &Element, kept: &[String]) {
+    for member in parent.children_mut().filter(|it| is_resource(it.tag())) {
+        let before = member.id().and_then(|id| old.find_id(id));
+        let is_override = |pair: &Element| {
+            let (name, value) = (
+                pair.get("name").unwrap_or_default(),
+                pair.get("value").unwrap_or_default(),
+            );
+            kept.iter().any(|it| it == name)
+                && !is_hold(name, value)
+                && before.is_none_or(|it| values(it, name).all(|it| it != value))
+        };
+        member.retain_children(|set| {
+            !(set.is("meta_attributes") && set.has_children() && set.children().all(is_override))
+        });
+        for set in member.children_mut().filter(|it| it.is("meta_attributes")) {
+            set.retain_children(|it| !is_override(it));
+        }
+        drop_overrides(member, old, kept);
     }
 }
 
@@ -125,6 +159,15 @@ pub fn describe_lifted(old: &Element, new: &Element, now_s: i64) -> Vec<String> 
     if level_limit(new) > level_limit(old) {
         removed.push("lifts level-limit, which can make a downgrade impossible".to_owned());
     }
+    let defaults = |it| {
+        Element::child(it, "rsc_defaults")
+            .into_iter()
+            .flat_map(pairs)
+    };
+    let stays = |name| defaults(new).any(|it| it.0 == name && is_hold(it.0, it.1));
+    let lifted = defaults(old).filter(|it| is_hold(it.0, it.1) && !stays(it.0));
+    removed
+        .extend(lifted.map(|(name, value)| format!("lifts the resource default {name}={value}")));
     removed.extend(lifted_flags(old, new));
     removed.extend(lifted_stops(old, new));
     removed.extend(lifted_moves(old, new, now_s));
@@ -178,6 +221,9 @@ fn stopped_by(configuration: &Element) -> BTreeMap<&str, Option<&str>> {
         for rsc in parent.children().filter(|it| is_resource(it.tag())) {
             let is_stopped =
                 values(rsc, "target-role").any(|it| Role::parse(it) == Some(Role::Stopped));
+            // A member's own role overrides that of its group.
+            let inherited =
+                inherited.filter(|_| is_stopped || values(rsc, "target-role").next().is_none());
             let owner = inherited.or(is_stopped.then(|| name(rsc)));
             if rsc.is("primitive") || rsc.is("bundle") {
                 found.insert(name(rsc), owner);
@@ -253,6 +299,41 @@ fn level_limit(configuration: &Element) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn configuration(text: &str) -> Element {
+        let mut document = crate::language::Document::new(crate::cib::edit::configuration_of(
+            crate::cib::Cib::empty().root(),
+        ));
+        document
+            .replace_all(crate::ops::configuration::parse_statements(text).unwrap())
+            .unwrap();
+        document.configuration().clone()
+    }
+
+    #[test]
+    fn what_is_kept_stays_in_effect() {
+        let app = "primitive a ocf:x:y\ngroup g a";
+        let started = "primitive a ocf:x:y meta target-role=Started\ngroup g a";
+        let moved = |node| format!("{app}\nlocation cli-prefer-g g role=Started inf: {node}");
+        for (current, other, author) in [
+            (
+                format!("{app}\nrsc_defaults is-managed=false"),
+                app.to_owned(),
+                Author::User,
+            ),
+            (
+                format!("{app} meta target-role=Stopped"),
+                started.to_owned(),
+                Author::User,
+            ),
+            (moved("n1"), moved("n2"), Author::History),
+        ] {
+            let (old, mut new) = (configuration(&current), configuration(&other));
+            assert_eq!(describe_lifted(&old, &new, 0).len(), 1, "{current}");
+            assert!(keep(&mut new, &old, author, 0).is_some(), "{current}");
+            assert_eq!(new, old, "{current}");
+        }
+    }
 
     #[test]
     fn lifted_holds_are_named() {
