@@ -7,7 +7,7 @@ use systole_host::process::secrets::REFERENCE;
 use crate::{
     access::Access,
     cib::Cib,
-    cib::config::automatic::{keep_fencing_off, keep_resource_defaults},
+    cib::config::automatic::{keep_fencing_off, keep_fencing_on, keep_resource_defaults},
     cib::edit::{ConfigEdit, Conflict, Resolution, configuration_of},
     clock,
     failure::Failure,
@@ -89,6 +89,7 @@ pub(super) fn roll_back(
     let mut earlier = configuration_after(&fetch_entry(access, number)?)?;
     let current = session.document.configuration();
     keep_resource_defaults(&mut earlier, current);
+    keep_fencing_on(&mut earlier, current);
     let fencing = keep_fencing_off(&mut earlier, current).then(|| FENCING_NOTE.into());
     let held = holds::keep(&mut earlier, current, Author::History, clock::wall_s());
     restore_configuration(session, earlier, &BTreeSet::new());

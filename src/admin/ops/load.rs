@@ -141,6 +141,7 @@ fn keep_unmentioned(
         return None;
     }
     let mut new = session.document.configuration().clone();
+    automatic::keep_fencing_on(&mut new, old);
     if live && mode == LoadMode::Replace {
         automatic::keep_fencing_off(&mut new, old);
         // A configuration from another cluster must place its services as it did there.

@@ -6,7 +6,7 @@ use systole_admin::ops::facts::facts_of;
 use systole_cluster::readiness::{FencingCoverage, ReadinessRequest};
 
 use super::Service;
-use crate::cib::config::automatic::{AUTO_FENCING, FENCING_ENABLED};
+use crate::cib::config::automatic::{AUTO_FENCING, FENCING_ENABLED, remove_options};
 use crate::cib::config::options;
 use crate::cib::{Cib, Command, edit::conditional_patch};
 use crate::clock;
@@ -43,10 +43,7 @@ fn is_covered(cib: &Cib) -> bool {
 /// Returns the write that deletes these options.
 fn deletion(cib: &Cib, names: &[&str]) -> Command {
     let mut new = cib.root().clone();
-    let options = new.child_or_new("configuration").child_or_new("crm_config");
-    for set in options.children_mut() {
-        set.retain_children(|it| !it.get("name").is_some_and(|it| names.contains(&it)));
-    }
+    remove_options(new.child_or_new("configuration"), names);
     conditional_patch(cib.root(), &new)
 }
 

@@ -58,14 +58,36 @@ fn option<'a>(configuration: &'a Element, name: &str) -> Option<&'a str> {
     nvset::value(configuration, options, PROPERTY_SET, name)
 }
 
+fn has_primitive(configuration: &Element, is_device: bool) -> bool {
+    let resources = configuration.child("resources").into_iter();
+    (resources.flat_map(Element::descendants))
+        .any(|it| it.is("primitive") && (it.get("class") == Some("stonith")) == is_device)
+}
+
+/// Removes these cluster options from a configuration.
+pub fn remove_options(configuration: &mut Element, names: &[&str]) {
+    for set in configuration.child_or_new("crm_config").children_mut() {
+        set.retain_children(|it| !it.get("name").is_some_and(|it| names.contains(&it)));
+    }
+}
+
+/// Keeps fencing on if `new` has a device, and was exported before fencing came back on.
+pub fn keep_fencing_on(new: &mut Element, current: &Element) {
+    let is_off = |name: &&str| option(current, name).is_some_and(|it| !text::is_true(Some(it)));
+    if text::is_true(option(new, AUTO_FENCING))
+        && !FENCING_ENABLED.iter().any(is_off)
+        && has_primitive(current, true)
+        && has_primitive(new, true)
+    {
+        let mut names = Vec::from_iter(FENCING_ENABLED);
+        names.push(AUTO_FENCING);
+        remove_options(new, &names);
+    }
+}
+
 /// Keeps fencing off if the configuration `new` would turn it on only by omission, and Systole has
 /// turned it off or the services of `current` would be left without a device. Returns whether it did.
 pub fn keep_fencing_off(new: &mut Element, current: &Element) -> bool {
-    let has_primitive = |configuration: &Element, is_device: bool| {
-        let resources = configuration.child("resources").into_iter();
-        (resources.flat_map(Element::descendants))
-            .any(|it| it.is("primitive") && (it.get("class") == Some("stonith")) == is_device)
-    };
     let has_watchdog = ["stonith-watchdog-timeout", "fencing-watchdog-timeout"]
         .iter()
         .any(|it| option(new, it).is_some());
@@ -91,5 +113,33 @@ pub fn keep_resource_defaults(new: &mut Element, current: &Element) {
     let is_kept = |name: &str, value: &str| RESOURCE_DEFAULTS.contains(&(name, value));
     if !keep_pairs(&mut defaults, old, "meta_attributes", is_kept).is_empty() {
         *new.child_or_new("rsc_defaults") = defaults;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::xml::{Limits, parse};
+
+    #[test]
+    fn an_earlier_export_does_not_turn_fencing_off_again() {
+        let configuration = |options: &str| {
+            let text = format!(
+                "<configuration><crm_config><cluster_property_set id='o'>{options}</cluster_property_set></crm_config>\
+                 <resources><primitive id='power' class='stonith'/></resources></configuration>"
+            );
+            parse(&text, &Limits::CIB).unwrap()
+        };
+        let off = "<nvpair name='stonith-enabled' value='false'/>";
+        let waiting = format!("{off}<nvpair name='auto-fencing' value='true'/>");
+        for (file, current, result) in [
+            (&*waiting, "", ""),
+            (&waiting, &waiting, &waiting),
+            (off, "", off),
+        ] {
+            let mut new = configuration(file);
+            keep_fencing_on(&mut new, &configuration(current));
+            assert_eq!(new, configuration(result));
+        }
     }
 }
