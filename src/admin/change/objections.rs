@@ -211,6 +211,9 @@ pub(super) fn review(
     }
     if is_edit && !consent.is_forced {
         found.extend(deletions::omission(old, new, |id| change.omits(id)));
+        found.extend(deletions::lost_secrets(old, new, &terms.secrets, |id| {
+            change.omits(id)
+        }));
         found.extend(protection::two_voters(access, old, new));
         found.extend(protection::end_of_recovery(old, new));
         found.extend(harm::futile_grace(old, new));

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use systole_host::process::secrets::REFERENCE;
-
 use crate::{
     access::Access,
     cib::Cib,
@@ -16,8 +14,9 @@ use crate::{
         config_history::{
             configuration_after, fetch_entries, fetch_entry, restore_configuration, with_nodes_of,
         },
-        configuration::{ConfigSession, deleted_resources},
+        configuration::ConfigSession,
         holds::{self, Author},
+        secrets,
     },
     rpc::AdminRequest,
     show::changes::format_summary,
@@ -106,23 +105,16 @@ pub(super) fn roll_back(
     })
 }
 
-/// Names the secrets of the resources that a reversal brings back. They have ended with them.
+/// Names the secrets of the resources that a reversal brings back.
 pub(super) fn lost_secrets(current: &Cib, restored: &Element) -> Vec<String> {
-    let ids = deleted_resources(restored, &configuration_of(current.root()));
-    let secrets = ids.iter().flat_map(|id| {
-        let pairs = restored
-            .find_id(id)
-            .into_iter()
-            .flat_map(Element::descendants);
-        let names = pairs.filter(|it| it.get("value") == Some(REFERENCE));
-        names.filter_map(move |it| Some((id, it.get("name")?)))
-    });
     let describe = |(id, name)| {
         format!(
-            "the secret {name} has ended with {id}; set it again: crm resource secret {id} set {name} -"
+            "the secret {name} ends with the deletion of {id}; if {id} fails, run crm resource \
+             secret {id} set {name} - and then crm resource cleanup {id}"
         )
     };
-    secrets.map(describe).collect()
+    let ended = secrets::ended(restored, &configuration_of(current.root()));
+    ended.into_iter().map(describe).collect()
 }
 
 /// Prefix of the comment that marks an undo in the history. The number of the change follows it. Stored comments are

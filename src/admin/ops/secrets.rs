@@ -24,6 +24,24 @@ pub(crate) fn is_in_use(cib: &Element, secret: &Secret) -> bool {
         == Some(REFERENCE)
 }
 
+/// Returns the parameters of a resource whose values are stored secrets.
+pub fn names_in(resource: &Element) -> impl Iterator<Item = &str> {
+    let sets = resource.children_named("instance_attributes");
+    (sets.flat_map(Element::children))
+        .filter(|it| it.get("value") == Some(REFERENCE))
+        .filter_map(|it| it.get("name"))
+}
+
+/// Returns each resource that the configuration `old` has and `new` lacks, with each of its secrets.
+pub(crate) fn ended<'a>(old: &'a Element, new: &Element) -> Vec<(&'a str, &'a str)> {
+    let resources = old
+        .child("resources")
+        .into_iter()
+        .flat_map(Element::descendants);
+    let all = resources.flat_map(|it| names_in(it).filter_map(|name| Some((it.id()?, name))));
+    all.filter(|(id, _)| new.find_id(id).is_none()).collect()
+}
+
 /// Returns a warning if this resource runs, and so has the earlier value of a secret.
 pub fn old_value_warning(access: &mut dyn Access, id: &str) -> Result<Option<String>, Failure> {
     let node = running_on(&facts_of(&access.cib()?), id).filter(|_| access.live());

@@ -572,19 +572,21 @@ fn rename(shell: &mut Shell, old: &str, new: &str) -> Result<(), Failure> {
         )
         .with_hint(format!("stop it first: crm -w resource stop {old}")));
     }
+    let document = &shell.session()?.document;
+    if document.find(old).is_none() {
+        return Err(
+            Failure::new(CrmExit::NO_SUCH, format!("there is no object {old:?}"))
+                .with_hint("crm configure show lists all objects"),
+        );
+    }
+    if document.configuration().find_id(new).is_some() {
+        return Err(
+            Failure::new(CrmExit::EXISTS, format!("the id {new:?} is taken"))
+                .with_hint("choose another id"),
+        );
+    }
+    super::secret::carry_over(shell, old, new)?;
     apply_change(shell, |session| {
-        if session.document.find(old).is_none() {
-            return Err(
-                Failure::new(CrmExit::NO_SUCH, format!("there is no object {old:?}"))
-                    .with_hint("crm configure show lists all objects"),
-            );
-        }
-        if session.document.configuration().find_id(new).is_some() {
-            return Err(
-                Failure::new(CrmExit::EXISTS, format!("the id {new:?} is taken"))
-                    .with_hint("choose another id"),
-            );
-        }
         session.document = session.document.rename(old, new);
         Ok(())
     })

@@ -11,7 +11,7 @@ use crate::{
         agents,
         object::{self, AttributeSetKind},
         resource::{put_pair, unknown_resource_error},
-        secrets::{distribute, old_value_warning},
+        secrets::{distribute, names_in, old_value_warning},
     },
     process::secrets::{self, REFERENCE, Secret},
     rpc::{SecretRequest, SecretResponse},
@@ -144,6 +144,30 @@ pub(super) fn refer_to_pending(shell: &mut Shell) -> Result<(), Failure> {
     shell
         .secrets
         .retain(|it| file_of(it).read().ok().as_ref() != Some(&it.value));
+    Ok(())
+}
+
+/// Makes the next commit store the secrets of the resource `old` for the id `new`.
+pub(super) fn carry_over(shell: &mut Shell, old: &str, new: &str) -> Result<(), Failure> {
+    if !shell.access.live() {
+        return Ok(());
+    }
+    let found = shell.session()?.document.find(old);
+    let names = found.into_iter().flat_map(|it| names_in(it.1));
+    for param in Vec::from_iter(names.map(str::to_owned)) {
+        check_names(new, &param)?;
+        let pending = (shell.secrets.iter()).position(|it| it.rsc == old && it.param == param);
+        let value = match pending {
+            Some(at) => shell.secrets.remove(at).value,
+            None => SecretFile::new(&agents::agent_search_paths().secrets, old, &param).read()?,
+        };
+        shell.secrets.push(Secret {
+            rsc: new.to_owned(),
+            param,
+            value,
+            since_ms: None,
+        });
+    }
     Ok(())
 }
 

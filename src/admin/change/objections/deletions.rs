@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use systole_host::process::secrets::Secret;
+
 use super::{MAX_NAMED, Objection, ObjectionKind};
 use crate::{
     cib::{Cib, edit::configuration_of},
@@ -10,6 +12,7 @@ use crate::{
         configuration::deleted_resources,
         facts::{facts_of, running_on},
         object::is_resource,
+        secrets,
     },
     xml::Element,
 };
@@ -33,6 +36,34 @@ pub(super) fn omission(
         named.join(", ")
     );
     (!named.is_empty()).then(|| Objection::new(ObjectionKind::Omission, text))
+}
+
+/// Objects to each secret that ends although nobody has asked for that: a file omits its resource, or
+/// the resource seems to get another id. `stored` has the secrets that come with the change.
+pub(super) fn lost_secrets(
+    old: &Element,
+    new: &Element,
+    stored: &[Secret],
+    is_omitted: impl Fn(&str) -> bool,
+) -> Vec<Objection> {
+    let (old, new) = (configuration_of(old), configuration_of(new));
+    let added = secrets::ended(&new, &old);
+    let is_stored = |id, name| stored.iter().any(|it| it.rsc == id && it.param == name);
+    let is_renamed = |name| {
+        added
+            .iter()
+            .any(|&it| it.1 == name && !is_stored(it.0, it.1))
+    };
+    let lost = secrets::ended(&old, &new).into_iter();
+    lost.filter(|(id, name)| is_omitted(id) || is_renamed(*name))
+        .map(|(id, name)| Objection {
+            remedy: Some("to keep it, use crm configure rename on the running cluster, also to take a rename back; to end it, use crm configure delete"),
+            ..Objection::new(
+                ObjectionKind::Omission,
+                format!("the secret {name} of {id} would be deleted for good"),
+            )
+        })
+        .collect()
 }
 
 /// Describes each object that is in the CIB `old` but not in `new`.
