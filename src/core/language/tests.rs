@@ -463,3 +463,11 @@ fn permissions_are_split_per_object_and_roles_are_normalized() {
     assert_eq!(attribute_counts, [3, 4, 3, 3]);
     assert!(show(&document).contains("c:Master"), "{}", show(&document));
 }
+
+#[test]
+fn a_score_attribute_may_refer_to_the_pattern() {
+    let document = load("location l /^(p.)$/ rule weight-%1: defined weight-%1");
+    let path = ["constraints", "rsc_location", "rule"];
+    let rule = document.configuration().descend(&path).expect("a rule");
+    assert_eq!(rule.get("score-attribute"), Some("weight-%1"));
+}

@@ -225,9 +225,10 @@ pub(super) fn invalid_score_error(token: &StatementToken) -> SyntaxError {
     .with_hint("a score is a whole number or [-]inf with a colon, for example 100: or -inf:")
 }
 
+/// Whether the text can name a node attribute. `%0` to `%9` stand for what a pattern matched.
 fn is_attribute_name(text: &str) -> bool {
     text.chars()
-        .all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '#'))
+        .all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '#' | '%'))
 }
 
 const COMPARISON_TYPES: &[&str] = &["string", "integer", "number", "version"];
