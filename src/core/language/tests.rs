@@ -471,3 +471,23 @@ fn a_score_attribute_may_refer_to_the_pattern() {
     let rule = document.configuration().descend(&path).expect("a rule");
     assert_eq!(rule.get("score-attribute"), Some("weight-%1"));
 }
+
+#[test]
+fn the_sets_of_an_existing_node_stay_apart() {
+    let statement = "node n1 attributes a=1 attributes -1: a=2 attributes $id-ref=shared\n";
+    let shared = "node n2 attributes $id=shared b=1\n";
+    for text in [statement.to_owned(), statement.repeat(2)] {
+        let document = load(&format!("{shared}{text}"));
+        let node = document.configuration().descend(&["nodes", "node"]);
+        let sets = node.expect("the node n1").children().map(|set| {
+            let value = set.child("nvpair").and_then(|pair| pair.get("value"));
+            (set.get("score"), value, set.get("id-ref"))
+        });
+        let expected = [
+            (None, Some("1"), None),
+            (Some("-1"), Some("2"), None),
+            (None, None, Some("shared")),
+        ];
+        assert_eq!(Vec::from_iter(sets), expected);
+    }
+}

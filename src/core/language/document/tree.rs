@@ -72,30 +72,63 @@ pub(super) fn upsert_element(section: &mut Element, element: Element, key: &str)
 }
 
 /// Merges new values into existing attribute sets. Attributes and sets that are not mentioned are
-/// kept.
+/// kept. The sets of `new` stay apart, because each has its own score and rule.
 pub(super) fn merge_attribute_sets(former: &Element, new: &Element) -> Element {
     let mut out = former.clone();
     for (name, value) in new.attrs().filter(|(name, _)| *name != "id") {
         out.set(name, value);
     }
+    let mut taken = Vec::new();
     for child in new.children() {
-        let same = out.children_mut().find(|old| {
-            old.is(child.tag())
-                && match child.tag() {
-                    "nvpair" => old.get("name") == child.get("name"),
-                    _ => !old
-                        .children()
-                        .chain(child.children())
-                        .any(|part| part.is("rule")),
-                }
-        });
-        match same {
-            Some(old) if old.is("nvpair") => {
-                old.set("value", child.get("value").unwrap_or_default())
-            }
-            Some(old) => *old = merge_attribute_sets(old, child),
-            None => out.push(child.clone()),
+        let position = if child.is("nvpair") {
+            let is_same = |old: &Element| old.is("nvpair") && old.get("name") == child.get("name");
+            out.children().position(is_same)
+        } else {
+            find_set_to_update(former, new, child, &taken)
+        };
+        let Some(position) = position else {
+            out.push(child.clone());
+            continue;
+        };
+        taken.push(position);
+        let old = out.children_mut().nth(position).expect("it was found");
+        if old.is("nvpair") {
+            old.set("value", child.get("value").unwrap_or_default());
+        } else if is_plain_set(old) && is_plain_set(child) {
+            *old = merge_attribute_sets(old, child);
+        } else {
+            *old = child.clone();
         }
     }
     out
+}
+
+/// Whether a set has its own pairs, and always applies.
+fn is_plain_set(set: &Element) -> bool {
+    !set.has("id-ref") && set.child("rule").is_none()
+}
+
+/// Returns the position of the child of `former` that `set`, a child of `new`, updates: the one
+/// with its id or reference, else a plain one with its score. A set without a score updates any
+/// plain one. The positions in `taken` are updated by other sets.
+fn find_set_to_update(
+    former: &Element,
+    new: &Element,
+    set: &Element,
+    taken: &[usize],
+) -> Option<usize> {
+    let find = |matches: &dyn Fn(&Element) -> bool| {
+        let mut all = former.children().enumerate();
+        all.position(|(at, old)| !taken.contains(&at) && old.is(set.tag()) && matches(old))
+    };
+    let is_named_by = |old: &Element, other: &Element| {
+        let is_same = |name: &str| old.has(name) && old.get(name) == other.get(name);
+        is_same("id") || is_same("id-ref")
+    };
+    let is_free = |old: &Element| {
+        is_plain_set(old) && is_plain_set(set) && !new.children().any(|it| is_named_by(old, it))
+    };
+    find(&|old| is_named_by(old, set))
+        .or_else(|| find(&|old| is_free(old) && old.get("score") == set.get("score")))
+        .or_else(|| find(&|old| is_free(old) && !set.has("score")))
 }
