@@ -491,3 +491,9 @@ fn the_sets_of_an_existing_node_stay_apart() {
         assert_eq!(Vec::from_iter(sets), expected);
     }
 }
+
+#[test]
+fn a_node_attribute_is_rejected_beside_sets() {
+    let message = rejection("colocation c1 inf: ( p1 g1 ) node-attribute=rack");
+    assert!(message.contains("has no effect"), "{message}");
+}

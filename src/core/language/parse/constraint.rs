@@ -106,7 +106,16 @@ pub(super) fn parse_colocation(
         element = element.with_children(sets.sets);
     }
     loop {
-        if let Some(attribute) = cursor.take_pair("node-attribute") {
+        if let Some(token) = cursor.peek()
+            && let Some(attribute) = cursor.take_pair("node-attribute")
+        {
+            if element.has_children() {
+                return Err(SyntaxError::at(
+                    token.span.clone(),
+                    "node-attribute has no effect on resource sets",
+                )
+                .with_hint("write a colocation for each pair of resources"));
+            }
             element.set("node-attribute", attribute);
         } else if let Some(influence) = cursor.take_pair("influence") {
             element.set("influence", influence);
