@@ -143,6 +143,12 @@ fn read_sets(
     sets: &[ResourceSet],
 ) {
     let facts = reader.facts;
+    if element.has("node-attribute") {
+        let id = element.get("id").unwrap_or_default();
+        reader.warn(format!(
+            "colocation `{id}`: node-attribute has no effect on sets, tags and templates"
+        ));
+    }
     let influence = element.get("influence").and_then(text::boolean);
     let mut previous: Option<&ResourceSet> = None;
     for set in sets {

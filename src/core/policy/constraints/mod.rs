@@ -102,6 +102,7 @@ pub fn read(facts: &Facts, cib: &Element) -> Constraints {
             ));
             continue;
         }
+        reader.warn_instance_attributes(element);
         match element.tag() {
             "rsc_location" => location::read(&mut reader, element),
             "rsc_colocation" => colocation::read(&mut reader, element),
@@ -131,6 +132,18 @@ impl ConstraintReader<'_> {
             text,
             invalid: false,
         });
+    }
+
+    /// Warns about the attributes with which old versions of Pacemaker named one clone instance.
+    fn warn_instance_attributes(&mut self, element: &Element) {
+        let (tag, id) = (element.tag(), element.get("id").unwrap_or_default());
+        for (name, _) in element.attrs() {
+            if name.ends_with("-instance") {
+                self.warn(format!(
+                    "{tag} `{id}`: {name} has no effect; the constraint applies to all instances"
+                ));
+            }
+        }
     }
 
     fn warn_unknown_resource(&mut self, element: &Element, id: &str) {

@@ -100,6 +100,17 @@ fn a_tag_on_one_side_becomes_a_set() {
 }
 
 #[test]
+fn attributes_without_effect_cause_a_warning() {
+    for (rsc, name) in [("ab", "node-attribute"), ("a", "rsc-instance")] {
+        let constraint =
+            format!(r#"<rsc_colocation id="x" score="7" rsc="{rsc}" with-rsc="c" {name}="1"/>"#);
+        let (_, parsed) = read_all(&four(), &constraint);
+        let expected = format!("`x`: {name} has no effect");
+        assert!(parsed.warnings.iter().any(|it| it.text.contains(&expected)));
+    }
+}
+
+#[test]
 fn a_mandatory_ordering_has_its_inverse() {
     assert_eq!(
         orderings(&four(), r#"<rsc_order id="x" first="a" then="b"/>"#),
