@@ -210,6 +210,31 @@ fn multiple_rules_split_and_lifetimes_become_rules() {
 }
 
 #[test]
+fn a_lifetime_keeps_every_rule_and_its_score() {
+    let p = r#"<primitive id="p" class="ocf" provider="x" type="y"/>"#;
+    let constraints = r#"<rsc_location id="l" rsc="p">
+        <rule id="r1" score="5"><expression id="e1" attribute="a" operation="defined"/></rule>
+        <rule id-ref="r2"/>
+        <lifetime><rule id="t"><date_expression id="d" operation="gt" start="2020-01-01"/></rule></lifetime>
+        </rsc_location>
+        <rsc_location id="m" rsc="p">
+        <rule id="r2" score="-7"><expression id="e2" attribute="b" operation="defined"/></rule>
+        </rsc_location>
+        <rsc_location id="n" rsc="p"><rule id-ref="r1"/></rsc_location>"#;
+    let new = upgrade(
+        "pacemaker-3.4",
+        &[("resources", p), ("constraints", constraints)],
+    );
+    for (number, score) in [(1, "5"), (2, "-7")] {
+        let constraint = new.find_id(&format!("pcmk__3_10_upgrade-l-{number}"));
+        let rule = constraint.unwrap().child("rule").unwrap();
+        assert_eq!(rule.get("score"), Some(score), "{new}");
+        assert_eq!(rule.children().count(), 2, "{new}");
+    }
+    assert_eq!(new.find_id("r1").unwrap().get("score"), Some("5"));
+}
+
+#[test]
 fn obsolete_classes_are_removed_with_their_references() {
     let resources = r#"<group id="g"><primitive id="p" class="upstart" type="y"/></group><primitive id="q" class="systemd" type="z"/>"#;
     let constraints = r#"<rsc_order id="o" first="g" then="q"/><rsc_order id="o2"><resource_set id="s"><resource_ref id="p"/></resource_set><resource_set id="s2"><resource_ref id="q"/></resource_set></rsc_order>"#;

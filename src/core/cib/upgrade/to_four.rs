@@ -16,8 +16,8 @@ pub(super) fn transform(root: &mut Element) {
     upgrade_ping_nodes(root);
     upgrade_resources(root);
     if let Some(constraints) = section(root, "constraints") {
-        merge_lifetimes(constraints);
         split_multi_rule_locations(constraints);
+        merge_lifetimes(constraints);
     }
     if let Some(topology) = section(root, "fencing-topology") {
         let index_too_high = |e: &Element| {
@@ -241,8 +241,9 @@ fn drop_unsupported_resources(root: &mut Element) {
     );
 }
 
-/// Merges a constraint's lifetime into its rule.
+/// Merges a constraint's lifetime into its only rule.
 fn merge_lifetimes(constraints: &mut Element) {
+    let original = constraints.clone();
     for_each_matching(
         constraints,
         &|e| e.child("lifetime").is_some(),
@@ -276,9 +277,16 @@ fn merge_lifetimes(constraints: &mut Element) {
                 .with("boolean-op", "and");
             match old {
                 Some(mut rule) => {
+                    let target = rule.get("id-ref").and_then(|id| original.find_id(id));
+                    let source = target.unwrap_or(&rule).clone();
+                    // Constraints that refer to the rule still need its score.
+                    let mut references = original.descendants().filter_map(|e| e.get("id-ref"));
+                    let is_shared = references.any(|id| source.id() == Some(id));
                     for name in ["score", "score-attribute", "role"] {
-                        if let Some(value) = rule.get(name).map(str::to_string) {
-                            both.set(name, &value);
+                        if let Some(value) = source.get(name) {
+                            both.set(name, value);
+                        }
+                        if !is_shared {
                             rule.unset(name);
                         }
                     }
@@ -330,6 +338,13 @@ fn split_multi_rule_locations(constraints: &mut Element) {
                         .map(|id| format!("pcmk__3_10_upgrade-{id}-{number}"));
                     set_id.iter().for_each(|id| set.set("id", id));
                     copy.push(set);
+                }
+                // The first copy defines the rules of the lifetime.
+                let lifetimes = copy.children_mut().filter(|e| e.is("lifetime"));
+                for time in lifetimes.flat_map(|lifetime| lifetime.children_mut()) {
+                    if let Some(target) = time.id().map(str::to_string) {
+                        *time = Element::new("rule").with("id-ref", target);
+                    }
                 }
             }
             copy.push(rule.clone());
