@@ -16,8 +16,11 @@ DOCUMENTED = [
     ("rules/actions.md", "ordered sets with different actions", r"^order (?=.*([(\[]|(\b[a-z]+\d\S* .*){3}[a-z]\d|tag|template)).*:(stop|demote)"),
     ("rules/placement.md", "`score-attribute` on a node without that attribute", r" (w-\S+:|load: (?!defined load( |$)))"),
 ]
-# Applies where Pacemaker calls its own transition invalid.
-INVALID_TRANSITION = ("design/policy.md", "An action that waits for an unrunnable one is omitted", r"^order ")
+# The same, but only where Pacemaker calls its own transition invalid.
+INVALID_TRANSITIONS = [
+    ("design/policy.md", "An action that waits for an unrunnable one is omitted", r"^order "),
+    ("design/policy.md", "An unmanaged clone promotes no further instance", r"is-managed=true|maintenance=false"),
+]
 # Refusals that name an element inside an object, and a pattern for the parts that they are about.
 REFUSALS = [
     ("attribute moon is not", r" moon="),

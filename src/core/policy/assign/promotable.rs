@@ -338,14 +338,16 @@ impl Assigner<'_> {
                     .lines
                     .push(ScoreLine::Promotion { rsc, node, score });
             }
-            let has_room = promoted < fact.promoted_max || !self.placement.now.rscs[clone].managed;
+            let unmanaged = !self.placement.now.rscs[clone].managed;
+            let has_room = promoted < fact.promoted_max || unmanaged;
             let to = if score >= Score::ZERO && has_room {
                 self.can_promote(clone, rsc, fact.promoted_node_max)
             } else {
                 None
             };
             let orig = self.placement.now.state(self.facts, rsc, false);
-            let to = to.filter(|_| !(frozen && orig < Role::Promoted));
+            // An unmanaged clone has no `promoted-max`, so it must not promote a managed instance.
+            let to = to.filter(|_| !((frozen || unmanaged) && orig < Role::Promoted));
             match to {
                 None => {
                     for at in self.facts.descend(rsc) {
