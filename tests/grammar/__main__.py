@@ -16,7 +16,7 @@ from pathlib import Path
 from .case import Case, shrink
 from .check import AGREES, DIFFERS, NO_ORACLE, Checker
 from .generate import generate
-from .known import DOCUMENTED, INVALID_TRANSITIONS
+from .known import CONDITIONAL, DOCUMENTED
 
 REPOSITORY = Path(__file__).parents[2]
 
@@ -48,7 +48,7 @@ def run(checker, name, case, arguments):
 
 def main():
     arguments = parse_arguments()
-    for page, phrase, _ in DOCUMENTED + INVALID_TRANSITIONS:
+    for page, phrase, *_ in DOCUMENTED + CONDITIONAL:
         if phrase not in " ".join((REPOSITORY / "docs" / page).read_text().split()):
             sys.exit(f"docs/{page} no longer says {phrase!r}: update tests/grammar/known.py")
     if arguments.end is None:

@@ -7,7 +7,7 @@ import xml.etree.ElementTree as ET
 from dataclasses import dataclass
 
 from ..support.namespaces import ENVIRONMENT
-from .known import DOCUMENTED, INVALID_TRANSITIONS, REFUSALS, WITHOUT_EFFECT
+from .known import CONDITIONAL, DOCUMENTED, REFUSALS, WITHOUT_EFFECT
 from .load import Crmsh, Rejected, apply_edits, load_into_new_cluster
 from .schedule import PACEMAKER, apply_event, first_status, simulate, write_cib
 
@@ -117,8 +117,11 @@ class Checker:
 
 def explanations(case, verdict):
     """Yields the possible explanations of a difference, each with the case that lacks the parts to which it applies."""
+    for page, phrase, pattern, symptom in CONDITIONAL:
+        if re.search(symptom, f"{verdict.cause}\n{verdict.detail}"):
+            yield Verdict(LISTED, f"{phrase} ({page})"), case.without(re.compile(pattern).search)
     if verdict.cause == SCHEDULERS_DIFFER:
-        for page, phrase, pattern in INVALID_TRANSITIONS * ("invalid transition" in verdict.detail) + DOCUMENTED:
+        for page, phrase, pattern in DOCUMENTED:
             yield Verdict(LISTED, f"{phrase} ({page})"), case.without(re.compile(pattern).search)
         if "colocation" in verdict.known_change:
             yield Verdict(LISTED, verdict.known_change), case.without(re.compile("colocation ").match)

@@ -16,10 +16,17 @@ DOCUMENTED = [
     ("rules/actions.md", "ordered sets with different actions", r"^order (?=.*([(\[]|(\b[a-z]+\d\S* .*){3}[a-z]\d|tag|template)).*:(stop|demote)"),
     ("rules/placement.md", "`score-attribute` on a node without that attribute", r" (w-\S+:|load: (?!defined load( |$)))"),
 ]
-# The same, but only where Pacemaker calls its own transition invalid.
-INVALID_TRANSITIONS = [
-    ("design/policy.md", "An action that waits for an unrunnable one is omitted", r"^order "),
-    ("design/policy.md", "An unmanaged clone promotes no further instance", r"is-managed=true|maintenance=false"),
+# Differences that apply only if the cause and details of the verdict match the last pattern.
+CONDITIONAL = [
+    ("design/policy.md", "An action that waits for an unrunnable one is omitted", r"^order ", "invalid transition"),
+    ("design/policy.md", "An unmanaged clone promotes no further", r"is-managed=true|maintenance=false", "invalid transition"),
+    # `systole watch` does not see through tags and templates.
+    ("rules/placement.md", "a location rule on a node that can run nothing", r"^location \S+ (tag|template).* rule .* or ",
+     r"only Pacemaker: score \S+ on \w+: -INFINITY"),
+    ("reference/compatibility.md", "it moves fewer clone instances when a node returns", r"#event return",
+     r"(?s)^the schedulers differ.*Pacemaker: stop (\w+ on \w+)\n.*Pacemaker: start \1\n"),
+    ("reference/compatibility.md", "in brackets with several roles or actions",
+     r"[(\[] [^)\]]*:[^)\]]* (sequential|require-all)=", "^the stored configuration"),
 ]
 # Refusals that name an element inside an object, and a pattern for the parts that they are about.
 REFUSALS = [
