@@ -130,7 +130,7 @@ pub trait Access {
     /// Returns the masker for this cluster's secrets.
     #[doc(hidden)]
     fn secrets(&mut self) -> Result<SecretMasker, Failure> {
-        Ok(masker_for(self.cib()?.root()))
+        Ok(masker_for(self.cib()?.root()).for_reader(self.is_read_only()))
     }
 
     /// Computes the difference between the CIB versions `old` and `new`, and applies it as a patch.

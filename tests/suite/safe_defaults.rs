@@ -335,6 +335,7 @@ fn no_output_contains_a_secret_of_any_field() {
         primitive power stonith:fence_hook params hook=/bin/true password=HIDEdevice meta target-role=Stopped
         primitive chatty ocf:vendor:chatty params pin=HIDEprivate meta admin_pass=HIDEmeta
         primitive share ocf:systole:Dummy params fake="//u:x@h,password=HIDEmount" op monitor interval=5s op_params token=HIDEop
+        primitive checked ocf:systole:Dummy op monitor interval=1h health-check="/bin/true -pHIDEcheck"
         group all share params passphrase=HIDEgroup
         alert chat /bin/true attributes webhook_header="X-Key: HIDEheader" to "http://127.0.0.1:1/HIDEurl" to root"#;
     fs::write(&file, text.replace("\n        ", "\n")).expect("writable");
@@ -369,6 +370,17 @@ fn no_output_contains_a_secret_of_any_field() {
         outputs.push((line.into(), output(line)));
     }
     outputs.push(("the log".into(), node.log()));
+    let web = crate::metrics::Web::start(&node);
+    for id in ["share", "checked", "power", "all"] {
+        for path in [
+            format!("/configuration/objects/{id}/edit"),
+            format!("/resources/{id}"),
+        ] {
+            let (head, page) = crate::metrics::get(web.at, &path, "*/*").expect("a response");
+            assert!(head.contains(" 200 "), "{path}: {head}");
+            outputs.push((path, page));
+        }
+    }
     for (line, text) in outputs {
         assert!(!text.contains("Usage:"), "{line}: {text}");
         assert_eq!(text.lines().find(|it| it.contains("HIDE")), None, "{line}");

@@ -195,7 +195,7 @@ impl Plan {
             quorum_note = is_needed
                 .then(|| format!("do not power {name} off: the cluster needs its vote for quorum"));
         }
-        let diff = configuration_diff(old, new);
+        let diff = configuration_diff(old, new, access.is_read_only());
         // The expiry of a move depends on when it is evaluated.
         let identifying = if matches!(change, ChangeRequest::Resource { .. }) {
             ""
@@ -239,10 +239,10 @@ impl Plan {
 }
 
 /// Returns the difference between the configurations of two CIBs, with secrets masked; empty if there is none.
-fn configuration_diff(old: &Element, new: &Element) -> String {
+fn configuration_diff(old: &Element, new: &Element, is_reader: bool) -> String {
     match (old.child("configuration"), new.child("configuration")) {
         (Some(before), Some(after)) if before != after => {
-            masked_diff(&masker_for(old), before, after)
+            masked_diff(&masker_for(old).for_reader(is_reader), before, after)
         }
         _ => String::new(),
     }

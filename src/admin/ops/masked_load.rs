@@ -30,7 +30,7 @@ pub(crate) fn load_without_secrets(
     mode: LoadMode,
     live: bool,
 ) -> Result<Vec<String>, Failure> {
-    let secrets = masker_for(session.base.root());
+    let secrets = masker_for(session.base.root()).for_reader(true);
     let mut masked = ConfigSession::new(Cib::new(secrets.masked(session.base.root())));
     let mut notes = load(&mut masked, text, mode, live)?;
     let (old, mut new) = (

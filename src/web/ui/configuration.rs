@@ -28,7 +28,6 @@ use crate::xml::Element;
 use systole_admin::analysis::dashboard::DashboardHealth;
 use systole_admin::change::{ChangeRequest, Plan, config_version};
 use systole_admin::failure::Failure;
-use systole_admin::masking::masker_for;
 use systole_admin::ops::config_history::{
     HistoryEntry, configuration_after, fetch_entries, fetch_entry,
 };
@@ -68,7 +67,7 @@ pub(super) fn handle_request(
     let locale = context.locale;
     let (Some(text), Some(version)) = (form.raw_text("text"), form.get("version")) else {
         let draft = EditorDraft {
-            text: configuration_text(context.cib()),
+            text: configuration_text(context),
             version: context.version(),
             is_changed: false,
         };
@@ -154,9 +153,11 @@ pub(super) fn hidden_commit_fields(form: &FormFields) -> Html {
     }
 }
 
-fn configuration_text(cib: &Cib) -> String {
-    let secrets = masker_for(cib.root());
-    cib.configuration()
+fn configuration_text(context: &PageContext) -> String {
+    let secrets = context.secrets();
+    context
+        .cib()
+        .configuration()
         .map(|it| masked_text(&secrets, it))
         .unwrap_or_default()
 }

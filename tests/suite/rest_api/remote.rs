@@ -381,3 +381,43 @@ fn a_session_ends_after_an_idle_hour_and_after_twelve() {
         }
     }
 }
+
+#[test]
+fn no_page_shows_a_secret_to_a_reader() {
+    let Some(server) = Server::start() else {
+        return;
+    };
+    let text = "primitive share ocf:systole:Dummy params fake=\"username=svc,password=HIDEmount\" \
+        op monitor interval=1h health-check=\"/bin/true --login HIDEcheck\"";
+    server.write("share.crm", text, 0o600);
+    let file = server.file("share.crm");
+    server
+        .node
+        .ok(&format!("crm -w configure load update {file}"));
+    let token = server.node.ok("token --web --name viewer --scope read");
+    let bearer = format!("Authorization: Bearer {}", token.trim());
+    let log = server.node.ok("crm cib log -n 1");
+    let change = log.split_whitespace().next().expect("a number");
+    let mut answers = Vec::from_iter(
+        [
+            "/configuration",
+            "/resources/share",
+            "/api/v1/configuration",
+            &format!("/api/v1/changes/{change}"),
+        ]
+        .map(|path| server.get(path, &[&bearer])),
+    );
+    for form in ["edit", "delete"] {
+        let path = format!("/configuration/objects/share/{form}");
+        let (_, page) = server.get(&path, &[&bearer]);
+        assert!(!page.contains("HIDE"), "{page}");
+    }
+    let deletion = r#"{"text": "property stonith-enabled=false", "force": true}"#;
+    answers.push(server.post("/api/v1/plans", &[&bearer], deletion));
+    for (status, body) in answers {
+        assert!(
+            status == 200 && body.contains("share") && !body.contains("HIDE"),
+            "{status} {body}"
+        );
+    }
+}
