@@ -438,3 +438,45 @@ fn a_rollback_names_the_option_that_it_needs() {
             .contains("this needs --yes")
     );
 }
+
+#[test]
+fn the_rollback_of_a_first_change_leaves_fencing_off_for_other_services() {
+    let node = Node::start();
+    let text = "property stonith-enabled=false\nprimitive first ocf:systole:Dummy";
+    let file = write(&node, "first.crm", text);
+    node.ok(&format!(
+        "crm -w configure load update {file} --confirm-within 6s"
+    ));
+    node.ok("crm configure primitive second ocf:systole:Dummy");
+    until("the first service to stop", || {
+        (!node.ok("crm status").contains("first")).then_some(())
+    });
+    assert_configured(&node, &["stonith-enabled=false", "second"], &["first"]);
+}
+
+#[test]
+fn a_secret_follows_a_rename_and_ends_with_its_resource() {
+    let node = node();
+    node.ok("crm resource secret db set passwd hunter2");
+    node.ok("crm -w resource stop db");
+    // The daemon looks once a second, and gives a secret that it never saw in use an hour.
+    let await_daemon = || std::thread::sleep(std::time::Duration::from_secs(4));
+    await_daemon();
+    node.ok("crm configure rename db store");
+    await_daemon();
+    let exists = |id: &str| node.home().join("secrets").join(id).join("passwd").exists();
+    assert_eq!(
+        node.ok("crm resource secret store show passwd").trim(),
+        "hunter2"
+    );
+    let (code, told) = node.refused("crm undo");
+    assert!(
+        code == 107 && told.contains("secret passwd of store"),
+        "{code} {told}"
+    );
+    assert!(exists("store"));
+    node.ok("crm configure delete store");
+    until("the removal", || {
+        (!exists("store") && !exists("db")).then_some(())
+    });
+}

@@ -202,3 +202,40 @@ fn join_token_can_be_read_from_stdin_or_file() {
     assert_eq!(code, Some(4), "{said}");
     assert!(said.contains("was used by node 2"), "{said}");
 }
+
+#[test]
+fn a_rollback_names_the_changes_of_one_other_user() {
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root can run a tool as another user") {
+        return;
+    }
+    let node = node_with_second_admin();
+    node.ok("crm configure property stonith-enabled=false");
+    let log = node.ok("crm cib log -n 1");
+    let number = log.split_whitespace().next().expect("a number");
+    let output = run_as_nobody(&node, "crm configure property batch-limit=7");
+    assert!(output.status.success(), "{output:?}");
+    let (code, told) = node.refused(&format!("crm cib rollback {number}"));
+    assert!(code == 107 && told.contains("nobody"), "{code} {told}");
+}
+
+#[test]
+fn a_user_confirms_the_change_that_enables_acls() {
+    let is_root = rustix::process::geteuid().is_root();
+    if !crate::fixtures::require(is_root, "only root can run a tool as another user") {
+        return;
+    }
+    let node = node_with_second_admin();
+    let file = node.dir.path().join("acl.crm");
+    let text = "role all write xpath:/cib\nacl_target nobody all\nproperty enable-acl=true";
+    std::fs::write(&file, text).expect("writable");
+    let load = format!(
+        "crm configure load update {} --confirm-within 1h",
+        file.display()
+    );
+    for line in [&load, "crm configure confirm"] {
+        let output = run_as_nobody(&node, line);
+        assert!(output.status.success(), "{line}: {output:?}");
+    }
+    assert!(!node.ok("crm status").contains("confirm"));
+}

@@ -14,6 +14,7 @@ use crate::wait::until;
 mod generated_client;
 mod remote;
 mod safeguards;
+mod verdicts;
 
 /// Status, headers and body of an HTTP response.
 struct Answer {

@@ -9,7 +9,7 @@ use super::browser::Browser;
 use super::fixture::{Stage, on_empty_stage};
 use crate::wait::until;
 
-const FLOWS: [(&str, fn(&Stage<'_>, &Browser)); 9] = [
+const FLOWS: [(&str, fn(&Stage<'_>, &Browser)); 11] = [
     ("an empty cluster gets a fenced web server", web_server),
     ("a duplicate address is reported", duplicate_address),
     ("an edit keeps the rest and merges", edit),
@@ -17,6 +17,8 @@ const FLOWS: [(&str, fn(&Stage<'_>, &Browser)); 9] = [
     ("a promotable clone is switched over", switchover),
     ("a deletion names its consequences", deletion),
     ("staged edits are one commit", staging),
+    ("a staged edit is discarded only on request", discarding),
+    ("a double click acts once", double_click),
     ("a search selects what an action stops", bulk_action),
     ("the web server survives a power cut", power_cut),
 ];
@@ -328,6 +330,51 @@ fn staging(stage: &Stage<'_>, anna: &Browser) {
     );
     assert!(show(stage, "batch1-before-batch2").contains("batch1 batch2"));
     assert_eq!(anna.text("#staged"), "");
+}
+
+fn discarding(_: &Stage<'_>, anna: &Browser) {
+    for id in ["draft1", "draft2", "draft3"] {
+        anna.open("/configuration/new/resource?agent=ocf:systole:Dummy");
+        fill(anna, &[("object.id", id)]);
+        anna.reads("#plan:not([aria-busy])", &[id]);
+        anna.leave_by("#stage");
+    }
+    anna.open("/configuration/staged");
+    anna.reads("#plan:not([aria-busy])", &["draft3"]);
+    // WebDriver's code for Enter.
+    anna.type_in(&control("comment"), "why\u{e007}");
+    anna.open("/configuration/staged");
+    anna.reads("ol.members", &["draft1", "draft2", "draft3"]);
+
+    // Another tab discards the first edit, while this one still lists it.
+    let other_tab = "const button = document.querySelector('button[name=drop]');
+        const body = new URLSearchParams(new FormData(button.form, button));
+        return fetch(button.form.action, { method: 'POST', body }).then((it) => it.status)";
+    assert_eq!(anna.run(other_tab, vec![]), 200);
+    anna.leave_by("ol.members li:nth-child(2) button");
+    anna.reads("ol.members", &["draft3"]);
+    anna.loses("ol.members", "draft2");
+    anna.leave_by("button[name=drop]");
+}
+
+fn double_click(stage: &Stage<'_>, anna: &Browser) {
+    let changes = || stage.crm(&["cib", "log", "-n", "500"]).lines().count();
+    await_idle(stage);
+    let before = changes();
+    stage.crm(&["resource", "restart", "batch2"]);
+    let per_restart = changes() - before;
+    assert!(per_restart > 0);
+    await_idle(stage);
+    anna.open("/resources/batch2/restart");
+    anna.reads("#plan", &["batch2"]);
+    let twice = "const form = document.querySelector('button.do').form;
+        for (const box of form.querySelectorAll('[name=rail]')) box.checked = true;
+        const body = new URLSearchParams(new FormData(form));
+        const send = () => fetch(form.action, { method: 'POST', body }).then((it) => it.status);
+        return Promise.all([send(), send()])";
+    assert_eq!(anna.run(twice, vec![]), json!([200, 200]));
+    await_idle(stage);
+    assert_eq!(changes(), before + 2 * per_restart);
 }
 
 fn bulk_action(stage: &Stage<'_>, anna: &Browser) {
