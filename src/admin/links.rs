@@ -1,5 +1,6 @@
 //! Symlinks that make this binary available under the tool names that users and agents expect.
 
+use std::borrow::Cow;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
@@ -42,6 +43,29 @@ const NAMES: &[&str] = &[
 /// Returns all names under which the binary can be invoked.
 pub fn names() -> impl Iterator<Item = &'static str> {
     NAMES.iter().copied()
+}
+
+/// Adapts a hint to a host on which `crm` is crmsh, which lacks Systole's own commands.
+pub fn runnable(hint: &str) -> Cow<'_, str> {
+    static HAS_CRMSH: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
+        std::env::current_exe()
+            .is_ok_and(|own| (own.with_file_name("crm").canonicalize()).is_ok_and(|it| it != own))
+    });
+    match *HAS_CRMSH {
+        true => with_program_name(hint).into(),
+        false => hint.into(),
+    }
+}
+
+fn with_program_name(hint: &str) -> String {
+    let mut text = String::new();
+    for word in hint.split_inclusive([' ', '`']) {
+        if word == "crm " && !text.ends_with("systole ") && !text.ends_with("the ") {
+            text.push_str("systole ");
+        }
+        text.push_str(word);
+    }
+    text
 }
 
 /// The result of creating the links.
@@ -214,5 +238,13 @@ mod tests {
             .flatten();
         let hidden = hidden.filter(|entry| entry.file_name().to_string_lossy().starts_with('.'));
         assert_eq!(hidden.count(), 0, "no temporary link remains");
+    }
+
+    #[test]
+    fn hints_name_the_program() {
+        assert_eq!(
+            with_program_name("crm explain db; see `crm status`, crm_mon or systole crm doctor"),
+            "systole crm explain db; see `systole crm status`, crm_mon or systole crm doctor"
+        );
     }
 }

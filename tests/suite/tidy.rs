@@ -73,12 +73,12 @@ const SIBLINGS: [&str; 7] = [
 const CLI: [&str; 34] = [
     "out",
     "terminal",
+    "links",
     "failure",
     "decode",
     "duration",
     "waiting",
     "schemas",
-    "links",
     "corosync_conf",
     "api_version",
     "scheduler_inputs",

@@ -435,8 +435,13 @@ fn planned_outcome_problems(
 
 /// Formats the problems as a status section; `None` if there are none.
 pub fn problems_section(problems: &[ClusterProblem]) -> Option<PageEntry> {
-    let line =
-        |it: &ClusterProblem| PageEntry::Item(format!("{}; details: {}", it.sentence(), it.look));
+    let line = |it: &ClusterProblem| {
+        PageEntry::Item(format!(
+            "{}; details: {}",
+            it.sentence(),
+            crate::links::runnable(&it.look)
+        ))
+    };
     let lines: Vec<PageEntry> = problems.iter().map(line).collect();
     (!lines.is_empty()).then(|| PageEntry::List("Problems".into(), lines))
 }

@@ -49,7 +49,10 @@ fn as_text(finding: &Finding) -> String {
     let command = if finding.command.is_empty() {
         String::new()
     } else {
-        format!("\n    fix: {}", finding.command)
+        format!(
+            "\n    fix: {}",
+            systole_admin::links::runnable(&finding.command)
+        )
     };
     format!("{label}: {}\n    {}{command}", finding.what, finding.why)
 }
