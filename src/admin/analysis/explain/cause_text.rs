@@ -12,10 +12,6 @@ use crate::{
     terms::{AgentName, DateTime, ExecStatus, OcfExit, OpKey, Role, Score, Verb, span},
 };
 
-/// Phrase in a cause's text that marks a failure due to missing software. The failure recurs until
-/// the operator installs the software on the node.
-pub(super) const NOT_INSTALLED_MARKER: &str = "is not installed there";
-
 /// Marker stored in the `rule` field of a `Cause::Location` whose constraint applies only to the
 /// promoted role.
 pub(super) const PROMOTED_ROLE: &str = "role=Promoted";
@@ -429,7 +425,7 @@ fn describe_result(agent: &AgentName, rc: i32, status: i32) -> String {
                 "{agent} is a cluster-glue plugin, which is not supported; use instead: {replacement}"
             );
         }
-        return format!("the agent {agent}, or one of its dependencies, {NOT_INSTALLED_MARKER}");
+        return format!("the agent {agent}, or one of its dependencies, is not installed there");
     }
     match status {
         // The policy engine turns every unexpected exit status into this execution status.

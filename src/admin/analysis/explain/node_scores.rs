@@ -54,11 +54,18 @@ pub(super) const UNKNOWN_OBSTACLE_TEXT: &str = "rejected with score";
 pub(super) struct NodeObstacle {
     pub(super) why: &'static str,
     pub(super) remedy: Option<&'static str>,
+    pub(super) is_transient: bool,
 }
 
 pub(super) fn node_obstacle(outcome: &Outcome, node: NodeIdx) -> Option<NodeObstacle> {
     let node_facts = &outcome.facts.nodes[node];
-    let obstacle = |why, remedy| Some(NodeObstacle { why, remedy });
+    let obstacle = |why, remedy| {
+        Some(NodeObstacle {
+            why,
+            remedy,
+            is_transient: false,
+        })
+    };
     if node_facts.unclean {
         obstacle("its state is unknown: it must be fenced first", None)
     } else if outcome.plan.now.nodes[node].unclean {
@@ -68,7 +75,10 @@ pub(super) fn node_obstacle(outcome: &Outcome, node: NodeIdx) -> Option<NodeObst
     } else if node_facts.standby_on_fail {
         obstacle("it is in standby because of a failure", None)
     } else if node_facts.pending {
-        obstacle("it is joining", None)
+        obstacle("it is joining", None).map(|it| NodeObstacle {
+            is_transient: true,
+            ..it
+        })
     } else if node_facts.standby {
         obstacle("it is in standby", Some("node online"))
     } else if node_facts.maintenance {

@@ -6,7 +6,7 @@ use super::{
     node_scores::{self, NodeEvaluation},
     planned_outcome::{self, ManagementState, PlannedActionKind},
     resource::final_scores,
-    root_cause::RootCauseSearch,
+    root_cause::{Nature, RootCauseSearch},
 };
 use crate::{
     analysis::pending_ops,
@@ -17,8 +17,6 @@ use crate::{
     terms::{Role, Score},
 };
 
-/// Start of the explanation when all usable nodes have the same score.
-const EQUAL_SCORES_TEXT: &str = "scores are equal";
 /// Maximum number of colocated resources to search.
 const MAX_COLOCATED_SEARCH: usize = 60;
 
@@ -135,6 +133,9 @@ impl RootCauseSearch<'_> {
         {
             let no_quorum = Cause::Option("no-quorum-policy");
             return (!facts.quorate).then(|| cause_text::describe_cause(outcome, &no_quorum));
+        }
+        for node in facts.node_order.iter().filter(|it| bans(**it).is_empty()) {
+            self.note_obstacle(*node);
         }
         nodes.iter_mut().for_each(NodeEvaluation::ensure_obstacle);
         let obstacles = node_scores::format_obstacles(&nodes);
@@ -325,6 +326,7 @@ impl RootCauseSearch<'_> {
                 return Some(format!("{} must be fenced: {why}", node_facts.name));
             }
             if let Some(found) = node_scores::node_obstacle(self.outcome, from) {
+                self.note_obstacle(from);
                 return Some(match found.why.strip_prefix("it ") {
                     Some(why) => format!("{} {why}", node_facts.name),
                     None => format!("{} must be fenced", node_facts.name),
@@ -629,9 +631,10 @@ impl RootCauseSearch<'_> {
                     }
                 });
                 match why {
-                    Some(why) if !why.starts_with(EQUAL_SCORES_TEXT) => return why,
-                    _ => "is placed",
+                    Some(why) if self.nature != Nature::Tie => return why,
+                    _ => self.nature = Nature::Lasting,
                 }
+                "is placed"
             }
         };
         let state = format!("{state} on {}", cause_text::name(outcome, node));
@@ -643,7 +646,7 @@ impl RootCauseSearch<'_> {
     }
 
     /// Explains placement among equal scores. Applies only to a resource placed on a new node.
-    fn explain_tie(&self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+    fn explain_tie(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let scores = final_scores(self.outcome, rsc);
         let mut usable = self.usable_nodes();
         usable.retain(|node| scores.get(node).is_some_and(|it| !it.is_minus_infinite()));
@@ -653,15 +656,14 @@ impl RootCauseSearch<'_> {
             return None;
         }
         // An active resource moves between nodes with equal scores only if it has no stickiness.
-        Some(match self.outcome.facts.rscs[rsc].active.is_empty() {
-            true => {
-                format!("{EQUAL_SCORES_TEXT}, so the node with the fewest resources was chosen")
-            }
-            false => format!(
-                "{EQUAL_SCORES_TEXT}, so the node with the fewest resources was chosen; it has no \
-                 preference for its current node (resource-stickiness=0)"
-            ),
-        })
+        let suffix = match self.outcome.facts.rscs[rsc].active.is_empty() {
+            true => "",
+            false => "; it has no preference for its current node (resource-stickiness=0)",
+        };
+        self.nature = Nature::Tie;
+        Some(format!(
+            "scores are equal, so the node with the fewest resources was chosen{suffix}"
+        ))
     }
 }
 

@@ -4,7 +4,7 @@ use super::{
     cause_text::{self, affects_only_promotion},
     node_scores,
     planned_outcome::{self, ManagementState},
-    root_cause::{self, RootCause, RootCauseSearch, TRANSIENT_CAUSE_MARKER},
+    root_cause::{self, Nature, RootCause, RootCauseSearch},
 };
 use crate::{
     policy::{
@@ -15,8 +15,8 @@ use crate::{
     terms::{Role, Score},
 };
 
-/// The cause for an instance without a promotion score.
-pub(super) const NO_SCORE_TEXT: &str = "the agent has not set a promotion score (default -1)";
+/// That of an instance whose agent has set none.
+const DEFAULT_SCORE: i64 = -1;
 
 /// Whether the instance is promoted once the transition is complete.
 pub(super) fn will_be_promoted(outcome: &Outcome, rsc: RscIdx) -> bool {
@@ -53,6 +53,7 @@ pub(super) fn describe_missing_promotion(
     let id = cause_text::display_name(outcome, clone);
     let mut root = RootCause {
         why: String::new(),
+        nature: Nature::default(),
         path: Vec::new(),
         chain: Vec::new(),
     };
@@ -61,9 +62,11 @@ pub(super) fn describe_missing_promotion(
         let Some(mut found) = root_cause::find_role_cause(outcome, *instance) else {
             continue;
         };
-        if found.why == NO_SCORE_TEXT && facts.rscs[*instance].active.is_empty() {
-            found.why = format!("{id} is started first, {TRANSIENT_CAUSE_MARKER}");
+        let is_own = found.chain == [*instance];
+        if found.nature == Nature::NoScore && is_own && facts.rscs[*instance].active.is_empty() {
+            (found.why, found.nature) = (root_cause::describe_pending_start(id), Nature::Transient);
         }
+        root.nature = root.nature.max(found.nature);
         found.chain.retain(|it| !root.chain.contains(it));
         root.chain.append(&mut found.chain);
         if root.path.is_empty() {
@@ -127,6 +130,12 @@ impl RootCauseSearch<'_> {
                 .into_iter()
                 .filter(|_| !promoted);
             let why = rivals.find_map(|(rival, node)| self.why_dependent_prefers(rival, node));
+            if why.is_none()
+                && !promoted
+                && promotion_score(outcome, rsc) == Some(Score::new(DEFAULT_SCORE))
+            {
+                self.nature = Nature::NoScore;
+            }
             return why.or_else(|| describe_promotion_scores(outcome, rsc));
         };
         if promoted && let Some(why) = self.why_dependent_prefers(rsc, node) {
@@ -277,8 +286,8 @@ pub(super) fn describe_promotion_scores(outcome: &Outcome, rsc: RscIdx) -> Optio
     if will_be_promoted(outcome, rsc) {
         return Some(text);
     }
-    if own == Score::new(-1) {
-        return Some(NO_SCORE_TEXT.to_owned());
+    if own == Score::new(DEFAULT_SCORE) {
+        return Some("the agent has not set a promotion score (default -1)".to_owned());
     }
     for (other, node) in promoted_rivals(outcome, rsc) {
         let score = with_sources(other, promotion_score(outcome, other)?);

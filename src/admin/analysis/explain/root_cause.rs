@@ -12,7 +12,7 @@ use super::{
 use crate::{
     graph::{ActionId, Task},
     policy::{
-        Outcome, RscIdx,
+        NodeIdx, Outcome, RscIdx,
         actions::plan::ActIdx,
         causes::{ActionCause, Cause, CauseEffect},
         facts::MultipleActive,
@@ -20,17 +20,34 @@ use crate::{
     terms::{Role, Verb, text},
 };
 
-/// Phrase that identifies, in a cause's text, a problem that resolves itself without a fix.
-pub(super) const TRANSIENT_CAUSE_MARKER: &str =
-    "and its agent then reports whether it can be promoted";
 /// Maximum length of a dependency chain.
 const MAX_CHAIN_LENGTH: usize = 12;
+
+/// What a cause means for the remedy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Nature {
+    /// It lasts until somebody removes it.
+    #[default]
+    Lasting,
+    /// Nothing prefers the chosen node to another.
+    Tie,
+    /// An agent has not set a promotion score.
+    NoScore,
+    /// It ends by itself: a node is joining, or an instance has yet to start.
+    Transient,
+}
+
+/// Describes why a clone that has yet to start has no promoted instance.
+pub(super) fn describe_pending_start(id: &str) -> String {
+    format!("{id} is started first, and its agent then reports whether it can be promoted")
+}
 
 /// A root cause and the path to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RootCause {
     /// Description of the cause.
     pub(super) why: String,
+    pub(super) nature: Nature,
     /// The resources on the path, nearest first. Each entry also names the constraint that leads to
     /// the resource.
     pub(super) path: Vec<String>,
@@ -62,6 +79,7 @@ fn run_search(
     let mut search = RootCauseSearch {
         outcome,
         queried,
+        nature: Nature::default(),
         path: Vec::new(),
         chain: vec![rsc],
         visited: BTreeSet::new(),
@@ -69,6 +87,7 @@ fn run_search(
     let why = explain(&mut search)?;
     Some(RootCause {
         why,
+        nature: search.nature,
         path: search.path,
         chain: search.chain,
     })
@@ -90,6 +109,8 @@ pub(super) fn outermost_disabled(outcome: &Outcome, rsc: RscIdx) -> Option<RscId
 pub(super) struct RootCauseSearch<'a> {
     pub(super) outcome: &'a Outcome,
     pub(super) queried: RscIdx,
+    /// That of the cause that has been found.
+    pub(super) nature: Nature,
     path: Vec<String>,
     pub(super) chain: Vec<RscIdx>,
     visited: BTreeSet<ActionId>,
@@ -103,6 +124,13 @@ impl<'a> RootCauseSearch<'a> {
             return "it".to_owned();
         }
         facts.rscs[rsc].xml_id.to_string()
+    }
+
+    /// Takes the state of this node for the cause.
+    pub(super) fn note_obstacle(&mut self, node: NodeIdx) {
+        if node_scores::node_obstacle(self.outcome, node).is_some_and(|it| it.is_transient) {
+            self.nature = Nature::Transient;
+        }
     }
 
     /// Continues the search at another resource, and backtracks if no cause is found.
@@ -322,6 +350,7 @@ impl<'a> RootCauseSearch<'a> {
                     let node = outcome
                         .describe_action(action)
                         .and_then(|target| target.node);
+                    node.inspect(|it| self.note_obstacle(*it));
                     let state = state.strip_prefix("it ");
                     node.zip(state).map(|(node, state)| {
                         let name = cause_text::name(outcome, node);
@@ -447,7 +476,8 @@ impl<'a> RootCauseSearch<'a> {
         };
         let runs = |leaf: &RscIdx| !facts.rscs[*leaf].active.is_empty();
         if !leaves.iter().any(runs) && leaves.iter().any(starts) {
-            return Some(format!("{id} is started first, {TRANSIENT_CAUSE_MARKER}"));
+            self.nature = Nature::Transient;
+            return Some(describe_pending_start(id));
         }
         let why = leaves
             .into_iter()

@@ -12,6 +12,7 @@ use super::{
     suggested_action::{LAST_RESORT, Safeguard, SuggestedAction},
     summary,
 };
+use crate::terms::{ExecStatus, OcfExit};
 use crate::{
     access::Access,
     cib::{self, Cib, Command},
@@ -328,7 +329,7 @@ pub(super) fn find_fixes(
     }
     let fixes = fixes.into_iter();
     let mut found: Vec<SuggestedChange> = fixes
-        .map(|commands| build_suggestion(outcome, rsc, goal, commands, why))
+        .map(|commands| build_suggestion(outcome, rsc, goal, commands))
         .collect();
     // A resource that becomes managed or unblocked may still not run, so report any remaining
     // problem. Skip this after a cleanup or refresh: the resource is then probed first, and the
@@ -386,7 +387,7 @@ pub(super) fn undo_stop(
     candidates.sort_by_key(|action| (action.invasiveness(), !action.is_mentioned_in(why)));
     let mut all = candidates.into_iter().map(|action| vec![action]);
     let commands = all.find(|commands| runner.achieves_goal(commands, chain[0], &goal))?;
-    Some(build_suggestion(outcome, chain[0], &goal, commands, why))
+    Some(build_suggestion(outcome, chain[0], &goal, commands))
 }
 
 /// Returns the change that keeps a resource as it is by making it unmanaged. `goal` is its current
@@ -402,7 +403,7 @@ pub(super) fn hold_in_place(
     // The search for milder changes may have used up the dry runs.
     runner.remaining_runs += 1;
     let holds = runner.achieves_goal(&commands, rsc, goal);
-    holds.then(|| build_suggestion(outcome, rsc, goal, commands, ""))
+    holds.then(|| build_suggestion(outcome, rsc, goal, commands))
 }
 
 /// Returns a minimal subset of `candidates` that would cancel the planned fencing of a node.
@@ -421,7 +422,7 @@ pub(super) fn avoid_fencing(
             .then_some(candidates)?,
         _ => minimal_combination(runner, rsc, &goal, candidates)?,
     };
-    let mut change = build_suggestion(outcome, rsc, &goal, commands, "");
+    let mut change = build_suggestion(outcome, rsc, &goal, commands);
     change.only_if = change.only_if.or(Some(
         "only if fencing has not begun and the failure is repaired",
     ));
@@ -483,7 +484,7 @@ fn find_partial_fix(
             continue;
         };
         if next.is_some_and(|next| next != why) {
-            let mut change = build_suggestion(outcome, rsc, goal, commands, why);
+            let mut change = build_suggestion(outcome, rsc, goal, commands);
             change.effect = format!("then {explanation}");
             change.then = Some(explanation);
             return Some(change);
@@ -604,7 +605,7 @@ fn suggest_move_to(
     {
         let commands = vec![command.clone()];
         if runner.achieves_goal(&commands, rsc, &goal) {
-            return Some(build_suggestion(outcome, rsc, &goal, commands, ""));
+            return Some(build_suggestion(outcome, rsc, &goal, commands));
         }
     }
     if let Some(change) = suggest_location_score(runner, rsc, here, node) {
@@ -621,7 +622,7 @@ fn suggest_move_to(
         all.sort_by_key(SuggestedAction::invasiveness);
         minimal_combination(runner, rsc, &goal, all)?
     };
-    Some(build_suggestion(outcome, rsc, &goal, commands, ""))
+    Some(build_suggestion(outcome, rsc, &goal, commands))
 }
 
 /// Tries all commands together, then drops the unnecessary ones.
@@ -644,12 +645,21 @@ fn minimal_combination(
     Some(commands)
 }
 
+/// Whether one of the commands is about a resource whose agent is not installed somewhere.
+fn lacks_software(outcome: &Outcome, commands: &[SuggestedAction]) -> bool {
+    let facts = &outcome.facts;
+    let missing = facts.failed_ops.iter().filter(|it| {
+        OcfExit(it.rc) == OcfExit::NOT_INSTALLED || it.status == ExecStatus::NotInstalled.code()
+    });
+    let mut owners = missing.flat_map(|it| super::node_scores::self_and_ancestors(outcome, it.rsc));
+    owners.any(|at| (commands.iter()).any(|it| it.is_mentioned_in(facts.rscs[at].xml_id.as_str())))
+}
+
 fn build_suggestion(
     outcome: &Outcome,
     rsc: RscIdx,
     goal: &Goal,
     commands: Vec<SuggestedAction>,
-    why: &str,
 ) -> SuggestedChange {
     // Name the clone, not the instance.
     let id = match outcome.facts.rscs[rsc].instance {
@@ -685,7 +695,7 @@ fn build_suggestion(
                     Goal::NotFenced(_) => {
                         "only if fencing has not begun and the failure is repaired"
                     }
-                    _ if why.contains(cause_text::NOT_INSTALLED_MARKER) => {
+                    _ if lacks_software(outcome, &commands) => {
                         "only after the software and its configuration are repaired"
                     }
                     _ if may_be_active() => {
@@ -736,5 +746,5 @@ fn suggest_location_score(
         .into_iter()
         .filter(|score| *score > 0 && Score::new(*score) < Score::INFINITY)
         .find(|score| runner.achieves_goal(&command(*score), rsc, &goal))?;
-    Some(build_suggestion(outcome, rsc, &goal, command(enough), ""))
+    Some(build_suggestion(outcome, rsc, &goal, command(enough)))
 }

@@ -28,9 +28,6 @@ const MAX_TIMED_CHANGES: usize = 2;
 /// Maximum number of ids to list; larger sets are counted.
 const MAX_LISTED_IDS: usize = 3;
 
-/// Suffix of the cause when resources wait for a joining node.
-const JOINING_NODE_SUFFIX: &str = " is joining";
-
 /// Start of the sentence that says why a planned action has no remedy.
 pub(super) const NO_REMEDY_PREFIX: &str = "No command prevents this: ";
 
@@ -261,7 +258,7 @@ fn fixes_for_group(
     let own = vec![rsc];
     let chain = group.root.as_ref().map_or(&own, |root| &root.chain);
     let why = group.root.as_ref().map_or("", |root| &root.why);
-    if why.contains(root_cause::TRANSIENT_CAUSE_MARKER) || why.ends_with(JOINING_NODE_SUFFIX) {
+    if (group.root.as_ref()).is_some_and(|it| it.nature == root_cause::Nature::Transient) {
         return Vec::new();
     }
     let is_stop = planned.action == PlannedActionKind::Stop && !planned.blocked;
@@ -301,9 +298,8 @@ struct PromotionAnswer {
 impl PromotionAnswer {
     /// Returns the sentence followed by the remedy.
     fn describe(&self) -> String {
-        let why = &self.root.why;
         let remedy = match self.fixes.first() {
-            Some(fix) if why.contains(promotion::NO_SCORE_TEXT) => format!(
+            Some(fix) if self.root.nature == root_cause::Nature::NoScore => format!(
                 " This is resolved when the agent sets a promotion score. Otherwise, {}",
                 fix.describe()
             ),
@@ -342,7 +338,7 @@ fn explain_missing_promotion(
             (sentence, root, Goal::PromotedOn(name.to_owned()))
         }
     };
-    let fixes = match root.why.contains(root_cause::TRANSIENT_CAUSE_MARKER) {
+    let fixes = match root.nature == root_cause::Nature::Transient {
         true => Vec::new(),
         false => suggestions::find_fixes(runner, &root.chain, &goal, &root.why),
     };
@@ -386,7 +382,7 @@ fn describe_awaited_nodes(outcome: &Outcome, group: &OutcomeGroup) -> Option<Str
     let facts = &outcome.facts;
     let members = facts.node_order.iter().copied();
     let members = members.filter(|node| !facts.nodes[*node].pacemaker_remote);
-    if why.contains(root_cause::TRANSIENT_CAUSE_MARKER) || why.ends_with(JOINING_NODE_SUFFIX) {
+    if (group.root.as_ref()).is_some_and(|it| it.nature == root_cause::Nature::Transient) {
         return Some("No action is needed.".to_owned());
     }
     let start = "run `systemctl start systole` there";
