@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use systole_admin::analysis::problem_record::{
-    Circumstances, Observation, ProblemKind, ProblemTracker, RecordedProblem, recorded_problems,
-    update_command,
+    Circumstances, Observation, ProblemKind, ProblemTracker, RecordedProblem, Subject,
+    recorded_problems, update_command,
 };
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -189,7 +189,7 @@ impl Recorder {
             untold: recipients(&cib),
             ..RecordedProblem::new(
                 ProblemKind::NoQuorum,
-                &format!("quorum {name}"),
+                Subject::Quorum(name.to_string()),
                 &cause,
                 "crm doctor",
                 from_ms,

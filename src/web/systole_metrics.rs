@@ -152,7 +152,7 @@ fn problem_metrics(cib: &Cib) -> MetricFamily {
         let labels = [
             ("kind", it.kind.as_str()),
             ("severity", it.kind.severity()),
-            ("subject", &it.subject),
+            ("subject", &it.subject.to_string()),
         ];
         open.add(&labels, it.failures.into());
     }

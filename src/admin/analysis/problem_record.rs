@@ -1,6 +1,7 @@
 //! The record of problems in the status section. The leader keeps it; status, `explain`, the
 //! timeline, metrics and alerts read it. Earlier releases ignore it.
 
+mod subject;
 mod symptoms;
 mod tracker;
 
@@ -10,6 +11,7 @@ use crate::cib::{Cib, Command};
 use crate::terms::DateTime;
 use crate::xml::{Element, xpath::literal};
 
+pub use subject::Subject;
 pub use symptoms::Observation;
 pub use tracker::{Circumstances, ProblemTracker};
 
@@ -74,7 +76,7 @@ pub struct RecordedProblem {
     /// Identifies this occurrence.
     pub id: String,
     /// The same for all occurrences: `resource web`, `node h1`, ...
-    pub subject: String,
+    pub subject: Subject,
     /// The worst that it has been.
     pub kind: ProblemKind,
     /// The nodes and resources that it concerns.
@@ -105,11 +107,18 @@ pub struct RecordedProblem {
 
 impl RecordedProblem {
     /// Creates an open problem.
-    pub fn new(kind: ProblemKind, subject: &str, cause: &str, command: &str, from_ms: i64) -> Self {
-        let digest = crate::xml::digest::bytes(subject.as_bytes());
+    pub fn new(
+        kind: ProblemKind,
+        subject: impl Into<Subject>,
+        cause: &str,
+        command: &str,
+        from_ms: i64,
+    ) -> Self {
+        let subject: Subject = subject.into();
+        let digest = crate::xml::digest::bytes(subject.to_string().as_bytes());
         Self {
             id: format!("problem-{from_ms}-{}", &digest[..8]),
-            subject: subject.to_owned(),
+            subject,
             kind,
             about: Vec::new(),
             cause: cause.to_owned(),

@@ -7,7 +7,7 @@ use super::{
     fencing_attempts::FencingAttempts,
     incidents::IncidentKind,
     pending_ops,
-    problem_record::{ProblemKind, RecordedProblem, recorded_problems},
+    problem_record::{ProblemKind, RecordedProblem, Subject, recorded_problems},
     readiness,
     service::{Impairment, Service, ServiceState, pending_state, services, services_of},
 };
@@ -40,7 +40,7 @@ const UNDELIVERED_MS: i64 = 60_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterProblem {
     /// The affected object: `node n1`, `resource db` or `cluster`.
-    pub what: String,
+    pub what: Subject,
     /// Description of the problem.
     pub why: String,
     /// Whether `why` is a full sentence that names the object.
@@ -48,7 +48,7 @@ pub struct ClusterProblem {
     /// Command that shows details or fixes the problem.
     pub look: String,
     /// Its kind and subject in the record. `None` if it is only worth a line in the status.
-    pub class: Option<(ProblemKind, String)>,
+    pub class: Option<(ProblemKind, Subject)>,
 }
 
 impl ClusterProblem {
@@ -61,10 +61,10 @@ impl ClusterProblem {
     }
 }
 
-fn service_class(facts: &Facts, kind: ProblemKind, rsc: RscIdx) -> Option<(ProblemKind, String)> {
+fn service_class(facts: &Facts, kind: ProblemKind, rsc: RscIdx) -> Option<(ProblemKind, Subject)> {
     Some((
         kind,
-        format!("resource {}", facts.rscs[facts.root_of(rsc)].xml_id),
+        Subject::Resource(facts.rscs[facts.root_of(rsc)].xml_id.to_string()),
     ))
 }
 
@@ -112,14 +112,11 @@ pub fn find_problems(
     found.extend(undelivered_alerts(cib, &record));
     for open in record
         .into_iter()
-        .filter(|it| it.is_open() && it.subject.starts_with("resource "))
+        .filter(|it| it.is_open() && it.subject.resource().is_some())
     {
         let is_about = |it: &&mut ClusterProblem| match &it.class {
             Some((_, subject)) => *subject == open.subject,
-            None => open
-                .about
-                .iter()
-                .any(|id| it.what.strip_prefix("resource ") == Some(id)),
+            None => open.about.iter().any(|id| it.what.resource() == Some(id)),
         };
         if let Some(it) = found.iter_mut().find(is_about) {
             it.why += &format!(" ({})", open.describe_course());
@@ -184,9 +181,12 @@ pub(super) fn current_problems(
     }
     let degraded = degraded::degraded_nodes(cib, facts).into_iter();
     found.extend(degraded.map(|node| ClusterProblem {
-        what: format!("node {}", node.name),
+        what: Subject::Node(node.name.to_string()),
         why: node.symptom().into(),
-        class: Some((ProblemKind::NodeDegraded, format!("node {}", node.name))),
+        class: Some((
+            ProblemKind::NodeDegraded,
+            Subject::Node(node.name.to_string()),
+        )),
         is_sentence: false,
         look: "crm doctor".into(),
     }));
@@ -209,7 +209,7 @@ pub(super) fn current_problems(
         if let Some(why) = wait.flatten() {
             let id = &facts.rscs[top].xml_id;
             found.push(ClusterProblem {
-                what: format!("resource {id}"),
+                what: Subject::Resource(id.to_string()),
                 why: why.trim_end_matches('.').replace('`', ""),
                 is_sentence: true,
                 look: format!("crm explain {id}"),
@@ -239,7 +239,7 @@ pub(super) fn current_problems(
             let planned_top = outcome.facts.rsc_by_id(id.as_str());
             let why = planned_top.and_then(|it| explain::summarize_missing_promotion(outcome, it));
             found.extend(why.map(|why| ClusterProblem {
-                what: format!("resource {id}"),
+                what: Subject::Resource(id.to_string()),
                 why: why.trim_end_matches('.').to_owned(),
                 is_sentence: true,
                 look: format!("crm explain {id}"),
@@ -258,16 +258,14 @@ pub(super) fn current_problems(
         super::pair::problems(cib, facts)
             .into_iter()
             .map(|it| ClusterProblem {
-                what: format!(
-                    "{} {}",
-                    if facts.rsc_by_id(&it.object).is_some() {
-                        "resource"
-                    } else {
-                        "node"
-                    },
-                    it.object
-                ),
-                class: Some((ProblemKind::NotReady, format!("{} {}", it.kind, it.object))),
+                what: match facts.rsc_by_id(&it.object) {
+                    Some(_) => Subject::Resource(it.object.clone()),
+                    None => Subject::Node(it.object.clone()),
+                },
+                class: Some((
+                    ProblemKind::NotReady,
+                    Subject::Other(format!("{} {}", it.kind, it.object)),
+                )),
                 why: it.text,
                 is_sentence: true,
                 look: it.command,
@@ -295,8 +293,11 @@ pub(super) fn current_problems(
         .into_iter()
         .filter(|_| cluster.is_none_or(|it| it.quorate));
     found.extend(faults.map(|it| ClusterProblem {
-        what: format!("node {}", it.nodes[0]),
-        class: Some((ProblemKind::NotReady, format!("readiness {}", it.subject))),
+        what: Subject::Node(it.nodes[0].to_string()),
+        class: Some((
+            ProblemKind::NotReady,
+            Subject::Other(format!("readiness {}", it.subject)),
+        )),
         why: it.text,
         is_sentence: true,
         look: "crm doctor".into(),
@@ -319,7 +320,7 @@ fn maintenance_problem(cib: &Cib) -> Option<ClusterProblem> {
         }
     };
     Some(ClusterProblem {
-        what: format!("node {}", halt.node),
+        what: Subject::Node(halt.node.to_string()),
         why: halt.describe(),
         is_sentence: true,
         look: "systole maintain --status, then systole maintain --clear".into(),
@@ -357,7 +358,7 @@ fn instances_problem(facts: &Facts, top: RscIdx, service: &Service) -> ClusterPr
         .iter()
         .any(|it| it.1 == Impairment::Stopped);
     ClusterProblem {
-        what: format!("resource {id}"),
+        what: Subject::Resource(id.to_string()),
         why: format!(
             "{id} has {usable} of {wanted} usable instances: {}",
             Vec::from_iter(reasons).join("; ")
@@ -393,7 +394,7 @@ fn lacks_promotion(facts: &Facts, top: RscIdx) -> bool {
 fn planned_outcome_problems(
     facts: &Facts,
     outcome: &Outcome,
-    (top, class): (RscIdx, Option<(ProblemKind, String)>),
+    (top, class): (RscIdx, Option<(ProblemKind, Subject)>),
     unhealthy: &[RscIdx],
     awaited: &std::collections::BTreeMap<String, String>,
 ) -> Vec<ClusterProblem> {
@@ -420,7 +421,7 @@ fn planned_outcome_problems(
     let sentences = explain::summarize_resource(outcome, planned_top, &parts).into_iter();
     sentences
         .map(|sentence| ClusterProblem {
-            what: format!("resource {owner}"),
+            what: Subject::Resource(owner.to_string()),
             why: format!(
                 "{}{}",
                 sentence.trim_end_matches('.'),
@@ -503,8 +504,8 @@ fn node_problem(
         _ => Some(ProblemKind::NodeAbsent),
     };
     Some(ClusterProblem {
-        what: format!("node {}", it.name),
-        class: kind.map(|kind| (kind, format!("node {}", it.name))),
+        what: Subject::Node(it.name.to_string()),
+        class: kind.map(|kind| (kind, Subject::Node(it.name.to_string()))),
         why,
         is_sentence: false,
         look: command,
@@ -551,7 +552,7 @@ fn slow_operation_problem(facts: &Facts, rsc: RscIdx) -> Option<ClusterProblem> 
     let operation = pending_ops::pending_of(facts, rsc)?;
     let id = &facts.rscs[rsc].xml_id;
     (operation.elapsed_s? >= SLOW_OPERATION_S).then(|| ClusterProblem {
-        what: format!("resource {id}"),
+        what: Subject::Resource(id.to_string()),
         why: format!(
             "its {} on {} has been in progress {}",
             operation.task,
@@ -567,7 +568,7 @@ fn slow_operation_problem(facts: &Facts, rsc: RscIdx) -> Option<ClusterProblem> 
 /// Reports an otherwise healthy resource that is an orphan or has a failure not yet cleaned up.
 fn leftover_problem(facts: &Facts, rsc: RscIdx) -> Option<ClusterProblem> {
     let id = &facts.rscs[rsc].xml_id;
-    let what = format!("resource {id}");
+    let what = Subject::Resource(id.to_string());
     let is_sentence = false;
     if facts.rscs[rsc].flags.removed {
         return (!facts.rscs[rsc].active.is_empty()).then(|| ClusterProblem {

@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::{
     access::Access,
     analysis::{
-        problem_record::{RecordedProblem, recorded_problems},
+        problem_record::{RecordedProblem, Subject, recorded_problems},
         service::{ServiceState, decisive_service, services, services_of},
     },
     clock,
@@ -93,7 +93,7 @@ impl From<RecordedProblem> for ProblemReport {
             down_ms: it.outage_ms(clock::wall_ms()),
             next_attempt: it.retry_at_ms.map(Time::from_unix_ms),
             id: it.id,
-            subject: it.subject,
+            subject: it.subject.into(),
             cause: it.cause,
             latest: it.latest,
             command: it.command,
@@ -136,7 +136,7 @@ pub fn list_services(access: &mut dyn Access) -> Result<ServiceList, Failure> {
             let addresses = leaves
                 .iter()
                 .filter(|it| facts.rscs[**it].agent.kind.starts_with("IPaddr"));
-            let subject = format!("resource {name}");
+            let subject = Subject::Resource(name.to_string());
             let problem = record
                 .iter()
                 .find(|it| it.is_open() && it.subject == subject);

@@ -411,7 +411,7 @@ fn failed_operation(facts: &Facts, op: &FailedOp) -> FailedOperation {
 
 fn problem(problem: problems::ClusterProblem) -> ClusterProblem {
     ClusterProblem {
-        what: problem.what,
+        what: problem.what.into(),
         why: problem.why,
         look: problem.look,
     }

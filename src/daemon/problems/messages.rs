@@ -85,7 +85,7 @@ impl Message {
             class: worst.kind.as_str(),
             severity: worst.kind.severity(),
             cluster: cluster.to_owned(),
-            subject: worst.subject.clone(),
+            subject: worst.subject.to_string(),
             summary: match all.len() - 1 {
                 0 => headline,
                 more => format!("{headline} (and {more} more)"),

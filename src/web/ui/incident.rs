@@ -7,7 +7,7 @@ use crate::event_log::{EventLogEntry, EventLogKind};
 use crate::fencer::Record;
 use crate::i18n::Locale;
 use systole_admin::analysis::events::{ClusterEventRecord, config_change_event, fencing_event};
-use systole_admin::analysis::problem_record::RecordedProblem;
+use systole_admin::analysis::problem_record::{RecordedProblem, Subject};
 use systole_admin::ops::config_history::HistoryEntry;
 
 /// Quiet period after which the next event starts a new incident.
@@ -44,7 +44,7 @@ pub(super) struct TimelineEvent {
     /// Whether the event is a period without quorum.
     is_quorum_loss: bool,
     /// If the event is a recorded problem: the subject of that.
-    problem: Option<String>,
+    problem: Option<Subject>,
 }
 
 impl TimelineEvent {
@@ -131,18 +131,18 @@ impl TimelineEvent {
         let is_meanwhile = other.until_ms >= self.from_ms - INCIDENT_GAP_MS / 5
             && other.from_ms <= self.until_ms + INCIDENT_GAP_MS / 5;
         let age_ms = other.from_ms - self.from_ms;
-        let related = match subject.starts_with("node ") && age_ms > RECOVERY_MS {
+        let related = match subject.node().is_some() && age_ms > RECOVERY_MS {
             true => &self.about[..self.about.len().min(1)],
             false => &self.about,
         };
         is_meanwhile
             && match other.kind {
                 TimelineEventKind::Change => false,
-                _ if other.is_quorum_loss => subject.starts_with("quorum "),
+                _ if other.is_quorum_loss => matches!(subject, Subject::Quorum(_)),
                 _ if other
                     .problem
                     .as_ref()
-                    .is_some_and(|it| !it.starts_with("resource ")) =>
+                    .is_some_and(|it| it.resource().is_none()) =>
                 {
                     false
                 }

@@ -19,6 +19,7 @@ use systole_admin::analysis::dashboard::{
 };
 use systole_admin::analysis::events::load_events;
 use systole_admin::analysis::forecast::DrillResult;
+use systole_admin::analysis::problem_record::Subject;
 use systole_admin::analysis::problems::ClusterProblem;
 use systole_admin::change::form::ObjectKind;
 use systole_admin::show::Protection;
@@ -135,15 +136,10 @@ pub(super) fn choose_headline(
                 .any(|row| row.id == id || row.parts.contains(id))
         };
         let mut problems = dashboard.troubles.iter();
-        let why = problems.find(|it| {
-            it.class.is_some() && it.what.strip_prefix("resource ").is_some_and(is_down)
-        });
-        let why = why.map(|it| match it.is_sentence {
-            true => format!("{}.", it.why),
-            false => {
-                let id = it.what.strip_prefix("resource ").unwrap_or(&it.what);
-                format!("{id}: {}.", it.why)
-            }
+        let why = problems.find(|it| it.class.is_some() && it.what.resource().is_some_and(is_down));
+        let why = why.map(|it| match it.what.resource().filter(|_| !it.is_sentence) {
+            Some(id) => format!("{id}: {}.", it.why),
+            None => format!("{}.", it.why),
         });
         let why = why.map(SourcedText::Crm);
         return headline(
@@ -228,8 +224,8 @@ pub(super) fn choose_headline(
         (_, problems) => {
             reason.insert(0, SourcedText::Localized(tolerant.to_owned()));
             let attention = match problems {
-                [one] => match one.what.split_once(' ') {
-                    Some((_, id)) => locale.one_needs_attention(id),
+                [one] => match one.what.resource().or(one.what.node()) {
+                    Some(id) => locale.one_needs_attention(id),
                     None => locale.one_needs_attention(locale.the_cluster()),
                 },
                 many => locale.problems_need_attention(many.len()),
@@ -247,11 +243,11 @@ pub(super) fn choose_headline(
 fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -> Html {
     // Without quorum, omit resource problems. This node stops resources when it loses quorum, and
     // they recover without an operator.
-    let counts = |it: &&ClusterProblem| quorate || !it.what.starts_with("resource ");
+    let counts = |it: &&ClusterProblem| quorate || it.what.resource().is_none();
     let problems: Vec<&ClusterProblem> = problems.iter().filter(counts).collect();
-    let about = |what: &str| match what.split_once(' ') {
-        Some(("resource", id)) => resource_link(id),
-        Some(("node", id)) => node_link(id),
+    let about = |what: &Subject| match what {
+        Subject::Resource(id) => resource_link(id),
+        Subject::Node(name) => node_link(name),
         _ => html! { (locale.the_cluster()) },
     };
     let list = html! {

@@ -80,7 +80,7 @@ fn reports_degraded_nodes_also_in_the_status() {
         let found = run_doctor(&cib, None, &[]);
         assert!(has(&found, "degraded", "n2") && !has(&found, "degraded", "n1"));
         let problems = crate::analysis::problems::find_problems(&cib, &facts_of(&cib), None);
-        assert!(problems[0].what == "node n2" && problems[0].why.contains(symptom));
+        assert!(problems[0].what.node() == Some("n2") && problems[0].why.contains(symptom));
     }
 }
 
@@ -163,7 +163,7 @@ fn reports_single_points_of_failure_and_untested_failover() {
     for (lost, is_untested) in [("n1", true), ("n2", false)] {
         let loss = RecordedProblem {
             about: vec![lost.into(), "db".into()],
-            ..RecordedProblem::new(ProblemKind::NodeLost, &format!("node {lost}"), "", "", 0)
+            ..RecordedProblem::new(ProblemKind::NodeLost, format!("node {lost}"), "", "", 0)
         };
         let record = update_command(&[], &[loss]).expect("a change");
         let found = run_doctor(&crate::cib::apply(&cib, &record).cib, None, &[]);

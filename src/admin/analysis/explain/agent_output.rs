@@ -3,7 +3,7 @@
 use super::{ExplainContext, types::AgentFailure};
 use crate::{
     access::{Access, send_request},
-    analysis::problem_record::{RecordedProblem, recorded_problems},
+    analysis::problem_record::{RecordedProblem, Subject, recorded_problems},
     analysis::problems::{describe_failure, failure_time_s},
     executor::FailureOutput,
     policy::RscIdx,
@@ -20,7 +20,7 @@ const MAX_RUNS: usize = 3;
 /// Returns the open problem of a resource's service.
 fn open_problem(context: &ExplainContext, rsc: RscIdx) -> Option<RecordedProblem> {
     let facts = &context.outcome.facts;
-    let subject = format!("resource {}", facts.rscs[facts.root_of(rsc)].xml_id);
+    let subject = Subject::Resource(facts.rscs[facts.root_of(rsc)].xml_id.to_string());
     let mut record = recorded_problems(&context.cib).into_iter();
     record.find(|it| it.is_open() && it.subject == subject)
 }

@@ -2,7 +2,7 @@
 
 use super::{ExplainContext, cause_text, node_scores};
 use crate::{
-    analysis::problem_record::recorded_problems,
+    analysis::problem_record::{Subject, recorded_problems},
     policy::{DateVerdict, RscIdx, causes::Cause, evaluate_date},
     terms::{DateTime, Score, span},
     xml::Element,
@@ -38,7 +38,7 @@ fn describe_failure_expiry(context: &ExplainContext, rsc: RscIdx) -> Vec<String>
         .iter()
         .any(|it| it.id == *top)
     {
-        let subject = format!("resource {top}");
+        let subject = Subject::Resource(top.to_string());
         let mut record = recorded_problems(&context.cib).into_iter();
         let due = record
             .find(|it| it.is_open() && it.subject == subject)

@@ -76,7 +76,7 @@ impl<'a> Survey<'a> {
         }
         let problems = current_problems(self.cib, &self.facts, None).into_iter();
         let lost = problems.filter_map(|it| it.class.filter(|it| it.0 == ProblemKind::NodeLost));
-        lost.filter_map(|it| Some(it.1.strip_prefix("node ")?.to_owned()))
+        lost.filter_map(|it| Some(it.1.node()?.to_owned()))
             .collect()
     }
 

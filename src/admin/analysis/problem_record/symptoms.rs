@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ProblemKind;
+use super::{ProblemKind, Subject};
 use crate::analysis::problems::{current_problems, describe_failure, is_failure};
 use crate::analysis::service::{Impairment, ServiceState, Services, services, services_of};
 use crate::cib::Cib;
@@ -27,17 +27,17 @@ pub(super) struct Symptom {
 #[derive(Debug, Clone, Default)]
 pub struct Observation {
     /// The worst symptom of each subject.
-    pub(super) symptoms: BTreeMap<String, Symptom>,
+    pub(super) symptoms: BTreeMap<Subject, Symptom>,
     /// The failures in the history, oldest first, each with a text that identifies it.
-    pub(super) failures: BTreeMap<String, Vec<(String, Symptom)>>,
+    pub(super) failures: BTreeMap<Subject, Vec<(String, Symptom)>>,
     /// The services that clients cannot use.
-    pub(super) down: BTreeSet<String>,
+    pub(super) down: BTreeSet<Subject>,
     /// Those of them that wait for a lost node or for an operator.
-    pub(super) blocked: BTreeSet<String>,
+    pub(super) blocked: BTreeSet<Subject>,
     /// The state of each service and node, for the end of a problem.
-    pub(super) states: BTreeMap<String, String>,
+    pub(super) states: BTreeMap<Subject, String>,
     /// The parts of each service, and the services on each node.
-    pub(super) about: BTreeMap<String, Vec<String>>,
+    pub(super) about: BTreeMap<Subject, Vec<String>>,
     /// Whether all resources are stopped on request, or a node is in standby, has shut down, or has its
     /// turn of maintenance.
     pub(super) has_planned_work: bool,
@@ -74,14 +74,14 @@ impl Observation {
             .map(|it| it.id.as_str());
         let waiting = crate::analysis::takeover::blocking_owners(cib).map(|it| it.base_resource());
         let ids = BTreeSet::from_iter(blocked.chain(waiting));
-        let is_blocked = |subject: &&String| {
+        let is_blocked = |subject: &&Subject| {
             this.about[*subject]
                 .iter()
                 .any(|it| ids.contains(it.as_str()))
         };
         this.blocked = this.down.iter().filter(is_blocked).cloned().collect();
         for (at, node) in facts.nodes.enumerate() {
-            let subject = format!("node {}", node.name);
+            let subject = Subject::Node(node.name.to_string());
             let is_absent =
                 (this.symptoms.get(&subject)).is_some_and(|it| it.kind == ProblemKind::NodeAbsent);
             let is_busy = node.standby && !node.standby_on_fail || node.shutdown;
@@ -107,7 +107,7 @@ impl Observation {
         for top in &facts.top {
             let parts = services_of(facts, *top, services);
             let mut impaired = parts.iter().flat_map(|it| &it.impaired_on).peekable();
-            let subject = format!("resource {}", facts.rscs[*top].xml_id);
+            let subject = Subject::Resource(facts.rscs[*top].xml_id.to_string());
             let kind = self.symptoms.get(&subject).map(|it| it.kind);
             if kind == Some(ProblemKind::ServiceDegraded)
                 && impaired.peek().is_some()
@@ -137,14 +137,17 @@ impl Observation {
                 format!("crm explain {id}"),
             );
             let identity = format!("{} {} {:?}", facts.nodes[it.node].name, it.key, op(it));
-            let known = self.failures.entry(format!("resource {top}")).or_default();
+            let known = self
+                .failures
+                .entry(Subject::Resource(top.to_string()))
+                .or_default();
             known.push((identity, symptom));
         }
     }
 
     fn add_service(&mut self, facts: &Facts, top: RscIdx, services: &Services) {
         let (id, parts) = (&facts.rscs[top].xml_id, services_of(facts, top, services));
-        let subject = format!("resource {id}");
+        let subject = Subject::Resource(id.to_string());
         if parts.iter().any(|it| it.is_down()) {
             self.down.insert(subject.clone());
         }

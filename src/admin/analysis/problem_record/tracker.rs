@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Subject;
 use super::symptoms::{Observation, Symptom};
 use super::{ProblemKind, RecordedProblem};
 use crate::clock::Mono;
@@ -36,11 +37,11 @@ struct Course {
 /// The state of the leader's bookkeeping.
 #[derive(Debug, Default)]
 pub struct ProblemTracker {
-    courses: BTreeMap<String, Course>,
+    courses: BTreeMap<Subject, Course>,
     /// The failures that have been accounted for; `None` before the first observation.
     known_failures: Option<BTreeSet<String>>,
     /// The services that each node has last run.
-    last_about: BTreeMap<String, Vec<String>>,
+    last_about: BTreeMap<Subject, Vec<String>>,
     /// Until when planned work excuses a symptom. What it has stopped needs a moment to begin its start.
     excused_until: Mono,
 }
@@ -69,7 +70,7 @@ impl Circumstances<'_> {
     /// Returns how long a symptom must last to be a problem.
     fn grace_ms(
         &self,
-        subject: &str,
+        subject: &Subject,
         kind: ProblemKind,
         seen: &Observation,
         excused_until: Mono,
@@ -147,7 +148,7 @@ impl ProblemTracker {
         record
     }
 
-    fn new_failures<'s>(&mut self, seen: &'s Observation) -> BTreeMap<String, Vec<&'s Symptom>> {
+    fn new_failures<'s>(&mut self, seen: &'s Observation) -> BTreeMap<Subject, Vec<&'s Symptom>> {
         let all = seen.failures.values().flatten().map(|it| it.0.clone());
         let Some(known) = self.known_failures.replace(all.collect()) else {
             return BTreeMap::new();
@@ -162,14 +163,14 @@ impl ProblemTracker {
     fn update_subject(
         &mut self,
         record: &mut Vec<RecordedProblem>,
-        subject: &str,
+        subject: &Subject,
         failures: &[&Symptom],
         seen: &Observation,
         at: Circumstances<'_>,
     ) {
         let mut index = record
             .iter()
-            .position(|it| it.is_open() && it.subject == subject);
+            .position(|it| it.is_open() && it.subject == *subject);
         let (symptom, is_down) = (seen.symptoms.get(subject), seen.down.contains(subject));
         let is_troubled = symptom.is_some() || !failures.is_empty() || is_down && index.is_some();
         let course = self.courses.entry(subject.to_owned()).or_insert(Course {
@@ -205,7 +206,7 @@ impl ProblemTracker {
                 untold: at.recipients.to_vec(),
                 ..RecordedProblem::new(
                     first.kind,
-                    subject,
+                    subject.clone(),
                     &first.text,
                     &first.command,
                     at.wall_ms(course.began),
@@ -216,8 +217,7 @@ impl ProblemTracker {
         let before = problem.clone();
         problem.failures += u32::try_from(failures.len()).unwrap_or(0);
         problem.note_outage(is_down, at.now_ms);
-        let retry =
-            (at.retries.iter()).find(|(id, _)| subject.strip_prefix("resource ") == Some(id));
+        let retry = (at.retries.iter()).find(|(id, _)| subject.resource() == Some(id));
         problem.retry_at_ms = retry.map(|it| problem.retry_at_ms.unwrap_or(at.wall_ms(it.1)));
         // A failure that a restart is dealing with is no outage yet.
         let lasting = symptom.filter(|it| it.kind != ProblemKind::ServiceDown || !at.is_busy);
@@ -342,7 +342,7 @@ mod tests {
             let record = run(40, |second, seen, _| {
                 fail(seen, WEB, second.min(1));
                 seen.down
-                    .extend((1..down_s).contains(&second).then(|| WEB.to_owned()));
+                    .extend((1..down_s).contains(&second).then(|| WEB.into()));
             });
             record[0].kind
         };
