@@ -132,7 +132,7 @@ impl ExplainContext {
 /// and the cause. `crm explain`, the problem list of `crm status` and the log all use these
 /// sentences.
 pub(crate) fn summarize_resource(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
-    summary::opening_sentences(outcome, top, parts)
+    summary::problem_sentences(outcome, top, parts)
 }
 
 /// If a promotable clone will have no promoted instance, returns the reason.
@@ -140,7 +140,7 @@ pub(crate) fn summarize_missing_promotion(outcome: &Outcome, top: RscIdx) -> Opt
     promotion::describe_missing_promotion(outcome, top).map(|(sentence, _)| sentence)
 }
 
-/// Returns the sentences of `summarize_resource` for up to `limit` resources that the transition
+/// Returns the opening sentences for up to `limit` resources that the transition
 /// changes, followed by a count of the rest.
 pub fn summarize_changes(outcome: &Outcome, limit: usize) -> Vec<String> {
     let facts = &outcome.facts;
@@ -178,7 +178,7 @@ pub fn summarize_changes(outcome: &Outcome, limit: usize) -> Vec<String> {
     found.retain(|(_, parts)| !parts.iter().all(may_run));
     let sentences = found.iter().take(limit);
     let mut sentences: Vec<String> = sentences
-        .flat_map(|(top, parts)| summarize_resource(outcome, *top, parts))
+        .flat_map(|(top, parts)| summary::opening_sentences(outcome, *top, parts))
         .collect();
     let remaining = found.len().saturating_sub(limit);
     if remaining > 0 {

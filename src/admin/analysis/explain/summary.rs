@@ -432,12 +432,31 @@ fn describe_awaited_nodes(outcome: &Outcome, group: &OutcomeGroup) -> Option<Str
 
 /// Returns the opening sentence for each group of `parts` with the same outcome, worst first.
 pub(super) fn opening_sentences(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
-    let groups = group_by_outcome(outcome, top, parts);
+    describe_groups(outcome, top, parts, &group_by_outcome(outcome, top, parts))
+}
+
+fn describe_groups(
+    outcome: &Outcome,
+    top: RscIdx,
+    parts: &[RscIdx],
+    groups: &[OutcomeGroup],
+) -> Vec<String> {
     let whole = groups.len() == 1 && self::relevant_primitives(outcome, top).len() == parts.len();
     let group_iter = groups.iter();
     group_iter
         .map(|group| describe_group(outcome, top, group, whole))
         .collect()
+}
+
+/// Like [`opening_sentences`], without the reasons for an arbitrary choice: they are not what is wrong.
+pub(super) fn problem_sentences(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
+    let mut groups = group_by_outcome(outcome, top, parts);
+    for group in &mut groups {
+        group
+            .root
+            .take_if(|it| it.nature == root_cause::Nature::Tie);
+    }
+    describe_groups(outcome, top, parts, &groups)
 }
 
 /// Returns the opening sentence for a single primitive.
