@@ -1,6 +1,8 @@
 //! Holds: a standby, a stop, a ban or maintenance. A file that is older than a hold does not know it,
 //! so it ends one only by setting it.
 
+mod inherited;
+
 use std::collections::BTreeMap;
 
 use crate::{
@@ -50,6 +52,7 @@ pub fn keep(new: &mut Element, old: &Element, author: Author, now_s: i64) -> Opt
             new.child_or_new(section);
         }
         keep_settings(new, &held, author, &mut kept);
+        inherited::keep(new, old, author, &mut kept);
     }
     for constraint in old
         .child("constraints")
@@ -147,13 +150,17 @@ pub fn describe_lifted(old: &Element, new: &Element, now_s: i64) -> Vec<String> 
         .map(|key| format!("removes {key}, which an agent or fence handler wrote"))
         .collect();
 
-    let is_on = |configuration: &Element, option| {
+    let is_set = |configuration: &Element, option, value| {
         let properties = configuration.child("crm_config");
-        properties.is_some_and(|it| has_flag(it, option, true))
+        properties.is_some_and(|it| has_flag(it, option, value))
     };
-    for option in ["maintenance-mode", "stop-all-resources"] {
-        if is_on(old, option) && !is_on(new, option) {
-            removed.push(format!("turns {option} off"));
+    for (option, value, lifted) in [
+        ("maintenance-mode", true, "off"),
+        ("stop-all-resources", true, "off"),
+        ("auto-two-node", false, "on"),
+    ] {
+        if is_set(old, option, value) && !is_set(new, option, value) {
+            removed.push(format!("turns {option} {lifted}"));
         }
     }
     if level_limit(new) > level_limit(old) {
@@ -168,74 +175,24 @@ pub fn describe_lifted(old: &Element, new: &Element, now_s: i64) -> Vec<String> 
     let lifted = defaults(old).filter(|it| is_hold(it.0, it.1) && !stays(it.0));
     removed
         .extend(lifted.map(|(name, value)| format!("lifts the resource default {name}={value}")));
-    removed.extend(lifted_flags(old, new));
-    removed.extend(lifted_stops(old, new));
+    removed.extend(lifted_node_flags(old, new));
+    removed.extend(inherited::describe_lifted(old, new));
     removed.extend(lifted_moves(old, new, now_s));
     removed
 }
 
-fn lifted_flags(old: &Element, new: &Element) -> Vec<String> {
+fn lifted_node_flags(old: &Element, new: &Element) -> Vec<String> {
+    let nodes = |it| nodes_and_resources(it).filter(|it| it.is("node"));
     let mut lifted = Vec::new();
-    for (flag, value) in [
-        ("maintenance", true),
-        ("standby", true),
-        ("is-managed", false),
-    ] {
-        let owners = nodes_and_resources(old).filter(|it| flag != "standby" || it.is("node"));
-        for owner in owners.filter(|it| has_flag(it, flag, value)) {
-            let same = nodes_and_resources(new)
-                .find(|it| it.tag() == owner.tag() && name(it) == name(owner));
-            if same.is_some_and(|it| !has_flag(it, flag, value)) {
-                lifted.push(match value {
-                    true => format!("takes {} out of {flag}", name(owner)),
-                    false => format!("makes {} managed again", name(owner)),
-                });
+    for flag in ["maintenance", "standby"] {
+        for node in nodes(old).filter(|it| has_flag(it, flag, true)) {
+            let same = nodes(new).find(|it| name(it) == name(node));
+            if same.is_some_and(|it| !has_flag(it, flag, true)) {
+                lifted.push(format!("takes {} out of {flag}", name(node)));
             }
         }
     }
     lifted
-}
-
-/// Compares primitives and bundles, so that a stop may move between a group and its members.
-fn lifted_stops(old: &Element, new: &Element) -> Vec<String> {
-    let after = stopped_by(new);
-    let lifted = stopped_by(old)
-        .into_iter()
-        .filter(|(id, _)| after.get(id) == Some(&None));
-    let mut owners = Vec::from_iter(lifted.filter_map(|(_, owner)| owner));
-    owners.sort_unstable();
-    owners.dedup();
-    owners
-        .iter()
-        .map(|it| format!("starts {it}, which was stopped on request"))
-        .collect()
-}
-
-/// Returns for each primitive and bundle the resource, if any, whose `target-role` stops it.
-fn stopped_by(configuration: &Element) -> BTreeMap<&str, Option<&str>> {
-    fn visit<'a>(
-        parent: &'a Element,
-        inherited: Option<&'a str>,
-        found: &mut BTreeMap<&'a str, Option<&'a str>>,
-    ) {
-        for rsc in parent.children().filter(|it| is_resource(it.tag())) {
-            let is_stopped =
-                values(rsc, "target-role").any(|it| Role::parse(it) == Some(Role::Stopped));
-            // A member's own role overrides that of its group.
-            let inherited =
-                inherited.filter(|_| is_stopped || values(rsc, "target-role").next().is_none());
-            let owner = inherited.or(is_stopped.then(|| name(rsc)));
-            if rsc.is("primitive") || rsc.is("bundle") {
-                found.insert(name(rsc), owner);
-            }
-            visit(rsc, owner, found);
-        }
-    }
-    let mut found = BTreeMap::new();
-    if let Some(resources) = configuration.child("resources") {
-        visit(resources, None, &mut found);
-    }
-    found
 }
 
 fn lifted_moves(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
@@ -250,7 +207,11 @@ fn lifted_moves(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
         !kept
             .iter()
             .any(|it| it.id == held.id && it.node == held.node)
-            && nodes_and_resources(new).any(|it| name(it) == held.rsc)
+            && (old
+                .find_id(&held.rsc)
+                .into_iter()
+                .flat_map(Element::descendants))
+            .any(|it| is_resource(it.tag()) && new.find_id(name(it)).is_some())
     });
     lifted
         .map(|it| {
@@ -332,6 +293,26 @@ mod tests {
             assert_eq!(describe_lifted(&old, &new, 0).len(), 1, "{current}");
             assert!(keep(&mut new, &old, author, 0).is_some(), "{current}");
             assert_eq!(new, old, "{current}");
+        }
+    }
+
+    #[test]
+    fn a_hold_outlives_the_id_of_its_group() {
+        let members = "primitive a ocf:x:y\nprimitive b ocf:x:y\nprimitive c ocf:x:y\n";
+        for hold in [
+            "target-role=Stopped",
+            "target-role=Unpromoted",
+            "maintenance=true",
+        ] {
+            let old = configuration(&format!("{members}group g a b meta {hold}"));
+            for (groups, owners) in [("group h a b", "h"), ("", "ab"), ("group h a b c", "ab")] {
+                let mut new = configuration(&format!("{members}{groups}"));
+                assert_eq!(describe_lifted(&old, &new, 0).len(), 1, "{hold} {groups}");
+                keep(&mut new, &old, Author::User, 0);
+                assert!(describe_lifted(&old, &new, 0).is_empty(), "{new}");
+                let held = nodes_and_resources(&new).filter(|it| pairs(it).next().is_some());
+                assert_eq!(String::from_iter(held.map(name)), owners, "{new}");
+            }
         }
     }
 
