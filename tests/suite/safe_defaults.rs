@@ -495,3 +495,36 @@ fn two_voters_need_a_choice_or_enter_two_node_mode() {
             .contains("auto-two-node=false")
     );
 }
+
+#[test]
+fn fencing_comes_on_only_if_it_fences_nobody_and_an_undo_turns_it_off() {
+    let cluster = Cluster::empty().with_nodes(3);
+    let is_off = |it: &Cluster| {
+        it.say(1, "crm configure show")
+            .contains("stonith-enabled=false")
+    };
+    cluster.say(
+        1,
+        "crm configure property stonith-enabled=false auto-fencing=true",
+    );
+    cluster.say(
+        1,
+        "crm -w configure primitive a ocf:systole:Dummy op monitor interval=1h",
+    );
+    cluster.say(1, "crm configure primitive power stonith:fence_hook params hook=/bin/true pcmk_host_list=n1,n2,n3");
+    cluster.eventually("fencing", |it| !is_off(it));
+    cluster.say(1, "crm undo");
+    assert!(is_off(&cluster));
+
+    let state = cluster.dir.path().join("b.state").display().to_string();
+    cluster.say(1, &format!("crm -w configure primitive b ocf:systole:Dummy params state={state} op monitor interval=1s on-fail=fence"));
+    fs::remove_file(state).expect("b runs");
+    cluster.eventually("the failure", |it| {
+        it.say(1, "crm_mon -1").contains("Failed Resource Actions")
+    });
+    cluster.say(1, "crm -w configure primitive power stonith:fence_hook params hook=/bin/true pcmk_host_list=n1,n2,n3");
+    std::thread::sleep(std::time::Duration::from_secs(5));
+    assert!(is_off(&cluster));
+    cluster.say(1, "crm resource cleanup b");
+    cluster.eventually("fencing", |it| !is_off(it));
+}

@@ -25,7 +25,7 @@ use crate::{
 };
 
 const FENCING_NOTE: &str =
-    "fencing stays off, because nothing could start or stop without a device";
+    "fencing is left off, because nothing could start or stop without a device";
 
 /// What the user must know about a reversal.
 #[derive(Debug, Default)]
@@ -52,6 +52,10 @@ pub fn inverse_of(access: &mut dyn Access, number: u64) -> Result<ConfigEdit, Fa
     Ok(ConfigEdit { base, result })
 }
 
+fn has_device(configuration: &Element) -> bool {
+    (configuration.descendants()).any(|it| it.is("primitive") && it.get("class") == Some("stonith"))
+}
+
 /// Takes one change back in the session.
 pub(super) fn undo(
     access: &mut dyn Access,
@@ -59,8 +63,18 @@ pub(super) fn undo(
     number: u64,
 ) -> Result<Reversal, Failure> {
     let current = session.document.configuration();
-    let mut merged = inverse_of(access, number)?.merge(current, Resolution::Delete);
-    let fencing = keep_fencing_off(&mut merged.configuration, current).then(|| FENCING_NOTE.into());
+    let inverse = inverse_of(access, number)?;
+    let mut merged = inverse.merge(current, Resolution::Delete);
+    // Fencing may have come on by itself for the device that this takes back.
+    let is_last_device = has_device(current) && !has_device(&merged.configuration);
+    let origin = if is_last_device {
+        &inverse.result
+    } else {
+        current
+    };
+    let fencing = (keep_fencing_off(&mut merged.configuration, current)
+        || keep_fencing_off(&mut merged.configuration, origin))
+    .then(|| FENCING_NOTE.into());
     let reverted = agent_state::changed_keys(current, &merged.configuration);
     if merged.configuration != *current {
         restore_configuration(session, merged.configuration, &reverted);

@@ -12,6 +12,7 @@ use crate::cib::{Cib, Command, edit::conditional_patch};
 use crate::clock;
 use crate::policy::facts::NodeKind;
 use crate::terms::NodeName;
+use crate::xml::Element;
 
 /// The pause after a test that could not be completed.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -35,16 +36,26 @@ fn is_covered(cib: &Cib) -> bool {
         .rscs
         .iter()
         .any(|it| it.flags.failed && it.flags.blocked);
+    // So may any other failure, with `on-fail=fence`.
+    let is_fencing_due = || {
+        let enabled = Cib::new(without_options(cib, &FENCING_ENABLED));
+        facts_of(&enabled).nodes.iter().any(|it| it.unclean)
+    };
     nodes(NodeKind::Cluster).count() > 1
         && !has_failed_stop
+        && !is_fencing_due()
         && targets.all(|it| it.online && coverage.obstacle(&name(it)).is_none())
+}
+
+fn without_options(cib: &Cib, names: &[&str]) -> Element {
+    let mut new = cib.root().clone();
+    remove_options(new.child_or_new("configuration"), names);
+    new
 }
 
 /// Returns the write that deletes these options.
 fn deletion(cib: &Cib, names: &[&str]) -> Command {
-    let mut new = cib.root().clone();
-    remove_options(new.child_or_new("configuration"), names);
-    conditional_patch(cib.root(), &new)
+    conditional_patch(cib.root(), &without_options(cib, names))
 }
 
 fn has_device(cib: &Cib) -> bool {

@@ -63,7 +63,7 @@ fn describe_disabled_fencing(input: &DoctorInput<'_>) -> (String, &'static str) 
     unlisted.retain(|node| !devices.iter().any(|it| it.may_fence(node)));
     match unlisted.is_empty() {
         true => (
-            "fencing is disabled until every node is online, no stop has failed, and the devices \
+            "fencing is disabled until every node is online, no failure calls for fencing, and the devices \
              have passed their tests"
                 .into(),
             "crm status",
